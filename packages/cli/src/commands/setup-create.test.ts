@@ -47,3 +47,8 @@ for (const [line, exitCode, told] of [
     assert.deepEqual([code, operator.state], [exitCode, before])
   })
 }
+
+test('output that cannot be written fails the command', async () => {
+  for (const failsAt of [/^HOST/, /^Install/, /^Then/])
+    assert.equal((await setupOn(new FakeSite().operator, 'create /prod --hosts a,b,c', { failsAt })).code, 1)
+})

@@ -68,11 +68,11 @@ test('a dry run shows what would be written and started, without a secret, and c
   assert.equal(await outputOf(await siteWith(NAMES), '--dry-run'), 'Nothing was changed.\n')
 })
 
-test('--replace replaces the member', async () => {
+test('--replace replaces the member, and waits for the replicas', async () => {
   const site = await siteWith(NAMES)
-  site.boot('kafka2')
+  site.boot('kafka2').inSyncAtMs = site.nowMs + 1_000
   assert.match(await outputOf(site, '--replace --dry-run'), /\nWould replace the etcd member kafka2.\nWould start/)
-  assert.match(await outputOf(site, '--replace'), /644\nReplaced the etcd member kafka2\netcd: +3 of 3/)
+  assert.match(await outputOf(site, '--replace'), /644\nReplaced the etcd member kafka2\netcd: +3 of 3.*\n.*in sync/)
   site.assertWhole()
 })
 
@@ -128,4 +128,9 @@ test('the running brokers say whether the data on a host is of their cluster', a
     assert.match((await install(site, '', interrupted)).text, /Cannot ask the other brokers.*abort/)
     await outputOf(site, '', { openClient })
   })(t)
+})
+
+test('output that cannot be written fails the command', async () => {
+  for (const failsAt of [/^FILE/, /^etcd/, /^Install/])
+    assert.equal((await install(await siteWith([]), '', { failsAt })).code, 1)
 })

@@ -8,10 +8,12 @@ import { fakeStreams } from './cli-fixture.ts'
 export interface SetupRun extends Partial<CommandContext> {
   /** The chunks of standard input. */
   readonly input?: Iterable<string>
+  /** The write of the text that matches fails. */
+  readonly failsAt?: RegExp
 }
 
 /** `text` has both output streams, with the paths of POSIX. */
-export async function setupOn(host: FakeHost, line: string, { input = [], ...more }: SetupRun = {}) {
+export async function setupOn(host: FakeHost, line: string, { input = [], failsAt, ...more }: SetupRun = {}) {
   let text = ''
   const write = (chunk: string | Uint8Array): null => {
     text += chunk
@@ -22,7 +24,7 @@ export async function setupOn(host: FakeHost, line: string, { input = [], ...mor
   }
   const code = await runCommand(['setup', ...line.trim().split(' ')], {
     streams: fakeStreams({
-      write,
+      write: (chunk) => (failsAt?.test(`${chunk}`) ? Promise.reject(new Error('ENOSPC')) : write(chunk)),
       writeError: write,
       input: () => bytesOf(input),
       file: (path) => bytesOf([host.read(path)!]),

@@ -41,5 +41,10 @@ test('a one-time identity is accepted by a client that trusts it, and is no CA',
   const client = { host: 'ottla', allowsPartialChain: false }
   await handshakeInMemory(own, { ...client, trusted: own.chain })
   await assert.rejects(handshakeInMemory(other, { ...client, trusted: own.chain }))
-  assert.equal(new X509Certificate(own.chain).ca, false)
+  assert.ok(new X509Certificate(own.chain).raw.includes(basicConstraints(false)))
+})
+
+test('a CA has a limit of intermediate CAs only if it is given one', () => {
+  const hexOf = (ca: boolean | number) => basicConstraints(ca).toString('hex', 12)
+  assert.deepEqual([false, true, 1].map(hexOf), ['3000', '30030101ff', '30060101ff020101'])
 })

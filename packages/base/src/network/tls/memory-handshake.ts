@@ -18,9 +18,9 @@ export async function handshakeInMemory({ key, chain }: TlsIdentity, verificatio
   const shared = { ca: verification.trusted, ciphers: 'DEFAULT:@SECLEVEL=2' }
   const secureContext = createSecureContext({ ...shared, key, cert: chain })
   const [near, socket] = duplexPair()
-  const server = new TLSSocket(near, { isServer: true, secureContext })
+  // A failure of the server reaches the client as an alert.
+  new TLSSocket(near, { isServer: true, secureContext })
   const { host, allowsPartialChain: allowPartialTrustChain } = verification
   const client = connect({ ...shared, socket, host, allowPartialTrustChain, rejectUnauthorized: true })
-  server.on('error', (error) => client.destroy(error))
   await once(client, 'secureConnect').finally(() => client.destroy())
 }
