@@ -1,24 +1,29 @@
 /**
  * A pipeline of two stages, `input` → `middle` → `output`, which deletes the records of `middle` when it has processed
- * them. It also runs between the requests of a backup, and the disk fails at random.
+ * them. It also runs between the requests of a backup, and the disk is full or loses its power at random.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DiskError, NodeDisk } from '@ottla/base/disk'
+import { seededRandom } from '@ottla/base'
+import { DiskError, makeDurably } from '@ottla/base/disk'
 import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { eachWalk, type Walk } from '@ottla/base/testing/walk.ts'
 import { alterGroupOffsets, deleteRecords } from '@ottla/client/admin'
+import { BackupDirectory, type BackupDisk } from './directory.ts'
 import type { Backup } from './manifest.ts'
 import { BackupFixture, hookedClient, storedRows } from './testing/backup-fixture.ts'
+import { SimulatedDisk } from './testing/simulated-backups.ts'
 import { Verifier } from './verification.ts'
 
 const PARTITIONS = [0, 1]
 const KEEP = 3
+/** A little more than the changes and fsyncs of a run. */
+const OPERATIONS_MAX = 100
 
-class FailingDisk extends NodeDisk {
+class FailingDisk extends SimulatedDisk {
   fails = (): boolean => false
 
-  override open(...values: Parameters<NodeDisk['open']>) {
+  override open(...values: Parameters<SimulatedDisk['open']>) {
     if (values[1]?.create === true) this.#maybeFail()
     return super.open(...values)
   }
@@ -34,9 +39,10 @@ class FailingDisk extends NodeDisk {
 }
 
 async function followPipeline(walk: Walk): Promise<void> {
-  const disk = new FailingDisk()
+  const disk = new FailingDisk(seededRandom(walk.seed))
   await using fixture = await BackupFixture.start({ disk })
   const { client, directory, signal } = fixture
+  makeDurably(disk, directory.path)
   const logs = Object.fromEntries(
     ['input', 'middle', 'output'].map((name) => [name, PARTITIONS.map((): string[] => [])]),
   )
@@ -93,27 +99,41 @@ async function followPipeline(walk: Walk): Promise<void> {
     }
   }
   const published = new Map<string, string>()
-  const backUp = async ({ mayFail }: { mayFail: boolean }) => {
-    const acknowledged = structuredClone(logs['input']!)
-    const before = directory.ids()
-    stepsLeft = 10
-    purgesLeft = walk.random.below(3)
-    disk.fails = () => mayFail && walk.oneIn(8, 'the disk fails')
-    const hasSucceeded = await fixture.create({ keep: KEEP }, hooked).then(
-      () => true,
-      (error) => (error.code === 'ENOSPC' ? false : Promise.reject(error)),
-    )
-    await working
-    const ids = directory.ids()
-    for (const id of before.slice(1 - KEEP)) assert.ok(ids.includes(id), `${id} must be kept`)
-    if (hasSucceeded) assert.equal(ids.length, Math.min(KEEP, before.length + 1))
-    for (const id of ids) {
-      const backup = directory.read(id) as Backup
-      assert.deepEqual(await new Verifier(directory, { signal }).problemsOf(backup), [])
+  const checkListed = async (onDisk: BackupDisk, acknowledged: readonly string[][]) => {
+    const listing = new BackupDirectory(onDisk, directory.path)
+    for (const id of listing.ids()) {
+      const backup = listing.read(id)
+      if (backup instanceof Error) throw backup
+      assert.deepEqual(await new Verifier(listing, { signal }).problemsOf(backup), [])
       if (!published.has(id)) checkComplete(backup, acknowledged)
       assert.equal(JSON.stringify(backup), published.get(id) ?? JSON.stringify(backup))
       published.set(id, JSON.stringify(backup))
     }
+    return listing.ids()
+  }
+  const backUp = async (fault: 'none' | 'full disk' | 'power failure') => {
+    const acknowledged = structuredClone(logs['input']!)
+    const before = directory.ids()
+    stepsLeft = 10
+    purgesLeft = walk.random.below(3)
+    let hasCrashed = false
+    disk.fails = () => fault === 'full disk' && walk.oneIn(8, 'the disk fails')
+    if (fault === 'power failure')
+      disk.crashAtOperation(disk.operations + walk.random.below(OPERATIONS_MAX), () => {
+        hasCrashed = true
+      })
+    const created = await fixture
+      .create({ keep: KEEP }, hooked)
+      .catch((error) => (hasCrashed || error.code === 'ENOSPC' ? null : Promise.reject(error)))
+    await working
+    disk.crashAtOperation(Number.POSITIVE_INFINITY)
+    if (fault === 'power failure') disk.crash()
+    const ids = await checkListed(disk, acknowledged)
+    for (const id of before.slice(1 - KEEP)) assert.ok(ids.includes(id), `${id} must be kept`)
+    assert.ok(ids.length >= Math.min(KEEP, before.length))
+    if (created === null) return
+    assert.deepEqual(ids, [...before, created.backup.id].slice(-KEEP))
+    assert.deepEqual(await checkListed(disk.afterWorstCrash(), acknowledged), ids)
   }
   await walk.take(15, {
     'the pipeline works': [2, work],
@@ -122,12 +142,13 @@ async function followPipeline(walk: Walk): Promise<void> {
       await append('input', partition, `job ${count++}`)
       await process('input', partition)
     },
-    'a backup': () => backUp({ mayFail: false }),
-    'a backup on a failing disk': () => backUp({ mayFail: true }),
+    'a backup': () => backUp('none'),
+    'a backup on a full disk': () => backUp('full disk'),
+    'a backup with a power failure': [2, () => backUp('power failure')],
   })
-  await backUp({ mayFail: false })
+  await backUp('none')
 }
 
-test('a listed backup is complete, stays unchanged, and skips no work', async () => {
+test('a listed backup is complete, durable and unchanged, and skips no work', async () => {
   await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 20 : 3 }, followPipeline)
 })

@@ -13,7 +13,7 @@
  */
 import { join } from 'node:path'
 import { errorMessageOf } from '@ottla/base'
-import { type BlockingDisk, type DirectoryLock, DiskError, type NodeDisk } from '@ottla/base/disk'
+import { type BlockingDisk, type DirectoryLock, DiskError, makeDurably, type NodeDisk } from '@ottla/base/disk'
 import {
   type Backup,
   bytesOf,
@@ -72,7 +72,7 @@ export class BackupDirectory {
   /** Locks the directory, and prepares an empty `incompletePath`. The disposal removes whatever was not published. */
   async beginWriting(): Promise<AsyncDisposable> {
     const { disk, path, incompletePath } = this
-    disk.makeDirectory(path)
+    makeDurably(disk, path)
     disk.makePrivate(join(path, '.lock'), { create: true })
     const lock = this.#lock(path)
     if (lock === null) throw new Error(`Another "ottla backup create" is writing to ${path}`)

@@ -12,7 +12,7 @@ import { Producer } from '@ottla/client/producer'
 import { batchesIn, readRecords } from '@ottla/protocol/records'
 import { TempDirectory } from '../../../../tests/support/temp-directory.ts'
 import { type CreateOptions, createBackup } from '../create.ts'
-import { BackupDirectory, chooseBackup } from '../directory.ts'
+import { BackupDirectory, type BackupDisk, chooseBackup } from '../directory.ts'
 import { type Backup, partitionsOf, type Settings, segmentPath } from '../manifest.ts'
 import { executeRestore, type RestoreOptions } from '../restore.ts'
 import { interruptedBackup, type PlanOptions, planRestore } from '../restore-plan.ts'
@@ -38,13 +38,13 @@ export class BackupFixture implements AsyncDisposable {
   client!: Client
   producer!: Producer
 
-  static async start({ settings = {} as Settings, disk = new NodeDisk() } = {}): Promise<BackupFixture> {
+  static async start({ settings = {} as Settings, disk = new NodeDisk() as BackupDisk } = {}): Promise<BackupFixture> {
     const fixture = new BackupFixture(disk)
     await fixture.#startBroker(settings)
     return fixture
   }
 
-  private constructor(disk: NodeDisk) {
+  private constructor(disk: BackupDisk) {
     this.directory = new BackupDirectory(disk, this.#temporary.path)
   }
 

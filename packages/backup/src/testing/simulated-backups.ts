@@ -26,6 +26,11 @@ export class SimulatedDisk extends MemoryDisk implements BackupDisk {
   }
 
   makePrivate(): void {}
+
+  /** Returns a disk with only what has been fsynced. */
+  afterWorstCrash(): BackupDisk {
+    return Object.assign(this.durableCopy(), { link: this.link, fileId: this.fileId, makePrivate: this.makePrivate })
+  }
 }
 
 export type SimulatedBackups = ReturnType<typeof backupsOf>

@@ -11,6 +11,8 @@
  * - Written bytes may be lost, or survive in any subset of their 512-byte sectors.
  * - A created, renamed or removed directory entry may have its old or new state until the directory is fsynced.
  */
+import { dirname } from 'node:path'
+
 export interface Disk {
   /**
    * Opens a file for reading and writing. If the file is missing, `create` creates it with owner-only permissions;
@@ -124,6 +126,15 @@ export interface DiskFile {
 export interface BlockingDiskFile extends DiskFile {
   /** Like `sync`, but blocks. */
   syncNow(): void
+}
+
+/** Creates the directory and its missing parents, so that they survive a power failure. */
+export function makeDurably(disk: BlockingDisk, path: string): void {
+  if (disk.exists(path)) return
+  const parent = dirname(path)
+  makeDurably(disk, parent)
+  disk.makeDirectory(path)
+  disk.syncDirectory(parent)
 }
 
 /** A failed disk operation. `code` is the error code of the system (ENOENT, ENOSPC, EIO, EMFILE …). */

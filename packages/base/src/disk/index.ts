@@ -9,6 +9,7 @@ export {
   DiskError,
   type DiskFile,
   type FileStat,
+  makeDurably,
 } from './disk.ts'
 export type { FileSystemSync } from './file-system-sync.ts'
 export type { DiskOperation } from './memory-device.ts'

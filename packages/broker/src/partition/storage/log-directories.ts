@@ -23,9 +23,17 @@
  * The marker therefore proves that every log was closed cleanly. `.ottla_logs` is removed with the marker, and written
  * before it.
  */
-import { dirname, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { type Random, randomUuid } from '@ottla/base'
-import { type BlockingDisk, type DirectoryLock, type Disk, DiskError, type DiskFile, SyncQueue } from '@ottla/base/disk'
+import {
+  type BlockingDisk,
+  type DirectoryLock,
+  type Disk,
+  DiskError,
+  type DiskFile,
+  makeDurably,
+  SyncQueue,
+} from '@ottla/base/disk'
 import type { Uuid } from '@ottla/protocol'
 import {
   isDiskFault,
@@ -488,18 +496,6 @@ function generationIn(disk: Disk, directory: string): number {
 function epochIn(marker: string): number | null {
   const epoch = /"brokerEpoch":\s*(\d{1,15})\b/.exec(marker)?.[1]
   return epoch === undefined ? null : Number(epoch)
-}
-
-/**
- * Creates the directory and fsyncs its new parents. All acknowledged records will be stored inside, so the new
- * directory entries must survive a power failure.
- */
-function makeDurably(disk: BlockingDisk, path: string): void {
-  if (disk.exists(path)) return
-  const parent = dirname(path)
-  makeDurably(disk, parent)
-  disk.makeDirectory(path)
-  disk.syncDirectory(parent)
 }
 
 /** Locks the directory. Throws LogDirectoryError if another broker is using it. */
