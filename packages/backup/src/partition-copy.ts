@@ -1,23 +1,12 @@
 /**
  * One partition of the backup that is being written: the segments that it shares with the previous backup, followed by
  * new ones. It decides whether the cluster's log still continues those segments, and otherwise starts again.
- *
- * Each batch is stored as the broker sent it, except that its leader epoch becomes 0, as in `ottla topic export`. The
- * checksum of a batch does not cover that field, and another cluster has its own epochs.
  */
 import { join } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
-import {
-  assignOffset,
-  batchBaseOffset,
-  batchCrc,
-  batchLastOffset,
-  batchLeaderEpoch,
-  batchMaxTimestamp,
-  batchRecordCount,
-  buildEmptyBatch,
-} from '@ottla/protocol/records'
+import { batchBaseOffset, batchCrc, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records'
 import type { BackupDisk } from './directory.ts'
+import { LogWriter, SEGMENT_OFFSETS_MAX } from './log-writer.ts'
 import { type PartitionBackup, type Segment, segmentPath, sizeOf } from './manifest.ts'
 import { schemaIdsIn } from './schema-ids.ts'
 import { SegmentWriter } from './segment-writer.ts'
@@ -39,10 +28,6 @@ export interface PartitionCopyOptions {
   readonly previous?: { readonly stored: PartitionBackup; readonly path: string } | undefined
 }
 
-/** Expired records leave the backups in whole segments, so segments are smaller than a broker's. */
-const SEGMENT_BYTES_MAX = 128 * 1024 * 1024
-/** A broker's indexes store offsets as 32-bit values relative to the segment's base offset. */
-const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1
 /** Each run adds a segment. This many small ones in a row are merged, so that hourly runs do not add files forever. */
 const SMALL_SEGMENTS_MAX = 16
 const SMALL_SEGMENT_BYTES = 1024 * 1024
@@ -54,8 +39,8 @@ export class PartitionCopy implements Disposable {
   readonly #options: PartitionCopyOptions
   /** The segments of the previous backup that this one keeps. `finish` links them. */
   #shared: Segment[]
-  #written: Segment[] = []
-  #writer: SegmentWriter | null = null
+  /** The segments that this run writes. */
+  #log: LogWriter
   #lastBatch: PartitionBackup['lastBatch']
   /** Null if this run copies the partition from its start. */
   #fullCopyBytes: number | null
@@ -65,7 +50,6 @@ export class PartitionCopy implements Disposable {
   /** The bounds to start again with, if the proof fails. */
   #bounds: OffsetBounds = { startOffset: 0, endOffset: 0 }
   startOffset: number
-  endOffset: number
   /** The cluster's leader epoch of the last batch, with which a fetch detects a truncation (KIP-320). */
   lastEpoch = -1
   /** Whether compaction has removed records from the range since `begin`. */
@@ -87,7 +71,11 @@ export class PartitionCopy implements Disposable {
     this.#lastBatch = previous?.stored.lastBatch ?? null
     this.#fullCopyBytes = previous?.stored.fullCopyBytes ?? null
     this.startOffset = previous?.stored.startOffset ?? 0
-    this.endOffset = previous?.stored.endOffset ?? 0
+    this.#log = this.#newLog(previous?.stored.endOffset ?? 0)
+  }
+
+  get endOffset(): number {
+    return this.#log.endOffset
   }
 
   /** Prepares to copy the cluster's log up to `bounds.endOffset`. Returns the offset to fetch from. */
@@ -140,16 +128,13 @@ export class PartitionCopy implements Disposable {
       }
       this.hasGaps = true
     }
-    assignOffset(batch, 0, baseOffset, 0)
-    await this.#append(batch)
+    await this.#log.append(batch, this.#options.hasSchemas === true ? schemaIdsIn(batch) : undefined)
     this.#lastBatch = { lastOffset, crc }
     return true
   }
 
-  /** Closes the open segment, which bounds the number of open files. */
-  async pause(): Promise<void> {
-    if (this.#writer !== null) this.#written.push(await this.#writer.finish())
-    this.#writer = null
+  pause(): Promise<void> {
+    return this.#log.pause()
   }
 
   /** Completes the partition's directory, and makes it durable. */
@@ -161,7 +146,7 @@ export class PartitionCopy implements Disposable {
     for (const segment of this.#shared.slice(0, this.#shared.length - small.length))
       shared.push(await this.#share(segment))
     if (small.length > 0) shared.push(await this.#merge(small))
-    const segments = [...shared, ...this.#written]
+    const segments = [...shared, ...this.#log.segments]
     if (segments.length > 0) await disk.syncNames(join(path, this.name))
     const { startOffset, endOffset } = this
     const fullCopyBytes = this.#fullCopyBytes ?? sizeOf(segments)
@@ -170,20 +155,16 @@ export class PartitionCopy implements Disposable {
 
   /** The size of the segments that this run has written. */
   get writtenBytes(): number {
-    return sizeOf(this.#written)
+    return sizeOf(this.#log.segments)
   }
 
   /** Removes the files that this run has written. */
   discard(): void {
-    const paths = [...this.#written, ...(this.#writer === null ? [] : [this.#writer])].map((one) => this.#pathOf(one))
-    this[Symbol.dispose]()
-    for (const path of paths) this.#options.disk.remove(path)
-    this.#written = []
+    this.#log.discard()
   }
 
   [Symbol.dispose](): void {
-    this.#writer?.[Symbol.dispose]()
-    this.#writer = null
+    this.#log[Symbol.dispose]()
   }
 
   #restart(): number {
@@ -194,28 +175,8 @@ export class PartitionCopy implements Disposable {
     this.#isUnproven = false
     this.lastEpoch = -1
     this.startOffset = this.#bounds.startOffset
-    this.endOffset = this.#bounds.startOffset
+    this.#log = this.#newLog(this.startOffset)
     return this.endOffset
-  }
-
-  async #append(batch: Buffer): Promise<void> {
-    const baseOffset = batchBaseOffset(batch, 0)
-    const endOffset = batchLastOffset(batch, 0) + 1
-    const writer = this.#writer
-    if (writer !== null && (writer.bytes >= SEGMENT_BYTES_MAX || endOffset - writer.baseOffset > SEGMENT_OFFSETS_MAX))
-      await this.pause()
-    // A broker rejects a gap between two segments, so empty batches bridge a gap that is too wide for one segment.
-    while (this.#writer === null && baseOffset > this.endOffset && endOffset - this.endOffset > SEGMENT_OFFSETS_MAX) {
-      const offset = Math.min(baseOffset, this.endOffset + SEGMENT_OFFSETS_MAX) - 1
-      await this.#append(buildEmptyBatch({ offset, leaderEpoch: 0 }))
-      await this.pause()
-    }
-    // The log may start inside its first batch.
-    this.#writer ??= this.#newWriter(Math.min(this.endOffset, baseOffset))
-    const timestampMs = batchMaxTimestamp(batch, 0)
-    const schemaIds = this.#options.hasSchemas === true ? schemaIdsIn(batch) : undefined
-    this.#writer.append(batch, { endOffset, oldestMs: timestampMs < 0 ? null : timestampMs, schemaIds })
-    this.endOffset = endOffset
   }
 
   /** The shared segments to merge. */
@@ -241,17 +202,17 @@ export class PartitionCopy implements Disposable {
   }
 
   async #merge(segments: readonly Segment[]): Promise<Segment> {
-    using writer = this.#newWriter(segments[0]!.baseOffset)
+    using writer = new SegmentWriter(this.#options.disk, this.#pathOf(segments[0]!), segments[0]!.baseOffset)
     for (const segment of segments)
       await writer.appendFile(this.#pathOf(segment, this.#options.previous!.path), segment)
     return await writer.finish()
   }
 
-  #newWriter(baseOffset: number): SegmentWriter {
-    return new SegmentWriter(this.#options.disk, this.#pathOf({ baseOffset }), baseOffset)
+  #newLog(startOffset: number): LogWriter {
+    return new LogWriter(this.#options.disk, join(this.#options.path, this.name), startOffset)
   }
 
-  #pathOf({ baseOffset }: { readonly baseOffset: number }, directory = this.#options.path): string {
+  #pathOf({ baseOffset }: Segment, directory = this.#options.path): string {
     return join(directory, segmentPath(this.name, baseOffset))
   }
 }

@@ -1,15 +1,29 @@
 /** Two brokers in fake time, and a directory of backups on a simulated disk, for timeouts and power failures. */
+import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
-import { MemoryDisk } from '@ottla/base/disk'
+import { type BlockingDiskFile, MemoryDisk } from '@ottla/base/disk'
 import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { type CreateOptions, createBackup } from '../create.ts'
 import { BackupDirectory, type BackupDisk } from '../directory.ts'
 import { type Backup, partitionsOf } from '../manifest.ts'
 
 export class SimulatedDisk extends MemoryDisk implements BackupDisk {
+  readonly #open = new Set<BlockingDiskFile>()
+
   constructor(random: Random = seededRandom(1)) {
     super({ random })
+  }
+
+  get openFiles(): number {
+    return this.#open.size
+  }
+
+  override open(...values: Parameters<MemoryDisk['open']>): BlockingDiskFile {
+    const file = super.open(...values)
+    const close = file.close.bind(file)
+    this.#open.add(file)
+    return Object.assign(file, { close: () => void (this.#open.delete(file) && close()) })
   }
 
   /** As with a hard link, the content is durable at once, and the name only when its directory has been fsynced. */
@@ -37,7 +51,11 @@ export type SimulatedBackups = ReturnType<typeof backupsOf>
 
 /** Returns the body of a test. */
 export function withBackups(scenario: (site: SimulatedBackups) => Promise<void>): (t: TestContext) => Promise<void> {
-  return onTwoBrokers((cluster) => scenario(backupsOf(cluster)))
+  return onTwoBrokers(async (cluster) => {
+    const site = backupsOf(cluster)
+    await scenario(site)
+    assert.equal(site.disk.openFiles, 0, 'A file was left open')
+  })
 }
 
 /** Such as `a-0=4 a-1=6`. */

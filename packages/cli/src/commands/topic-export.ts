@@ -1,13 +1,10 @@
 /**
  * Implements `ottla topic export`, which writes partitions as log segments that Apache Kafka can open. Each batch keeps
  * its offset.
- *
- * The leader epoch of each batch is set to 0, which does not affect its checksum. This is needed because a Java
- * consumer commits the epoch of its last batch, and ignores the metadata of a partition whose epoch is lower. Kafka
- * builds the indexes and the producer state when it starts.
  */
 import { join } from 'node:path'
-import type { Disk, DiskFile } from '@ottla/base/disk'
+import { LogWriter } from '@ottla/backup/log-writer'
+import type { Disk } from '@ottla/base/disk'
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
 import { Fetcher, PartitionPosition } from '@ottla/client/consumer'
@@ -24,13 +21,6 @@ interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
-
-/** The position of the leader epoch in the batch header. */
-const LEADER_EPOCH_AT = 12
-/** Kafka's default segment size. */
-const SEGMENT_BYTES_MAX = 1024 ** 3
-/** Kafka's indexes store offsets as 32-bit values relative to the segment's base offset. */
-const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1
 
 export async function exportTopics(context: CommandContext, names: string[], options: ExportOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
@@ -71,66 +61,14 @@ async function exportPartition(
   position: PartitionPosition,
   { disk, directory, signal }: { disk: Disk; directory: string; signal: AbortSignal },
 ): Promise<void> {
-  disk.makeDirectory(directory)
-  using segments = new SegmentFiles(disk, directory, position.offset)
+  using log = new LogWriter(disk, directory, position.offset)
   await using fetcher = new Fetcher(client, { isolation: 'read_uncommitted', showsControl: true })
   fetcher.add([position])
   for (;;) {
     const batch = await fetcher.next({ ends: true, signal })
     if (batch === undefined) break
-    const bytes = Buffer.from(batch.bytes)
-    bytes.writeInt32BE(0, LEADER_EPOCH_AT)
-    await segments.append(bytes, batch.header)
+    await log.append(batch.bytes)
     fetcher.release(batch)
   }
-  await segments.finish()
-}
-
-class SegmentFiles implements Disposable {
-  readonly #disk: Disk
-  readonly #directory: string
-  /**
-   * The log start offset, which Kafka derives from the name of the first segment. Compaction may have removed the
-   * batches at that offset.
-   */
-  readonly #startOffset: number
-  #active: { readonly file: DiskFile; readonly baseOffset: number; bytes: number } | null = null
-
-  constructor(disk: Disk, directory: string, startOffset: number) {
-    this.#disk = disk
-    this.#directory = directory
-    this.#startOffset = startOffset
-  }
-
-  async append(batch: Buffer, { baseOffset, lastOffset }: { baseOffset: number; lastOffset: number }): Promise<void> {
-    if (this.#active === null) await this.#roll(Math.min(this.#startOffset, baseOffset))
-    const active = this.#active!
-    const isFull = (bytes: number, first: number) =>
-      bytes > SEGMENT_BYTES_MAX || lastOffset - first > SEGMENT_OFFSETS_MAX
-    if (isFull(active.bytes + batch.length, active.baseOffset)) await this.#roll(baseOffset)
-    this.#active!.file.write(batch, this.#active!.bytes)
-    this.#active!.bytes += batch.length
-  }
-
-  /**
-   * Completes the export. For an empty log it writes an empty segment, because Kafka derives the end offset from the
-   * file name.
-   */
-  async finish(): Promise<void> {
-    if (this.#active === null) await this.#roll(this.#startOffset)
-    await this.#active!.file.sync()
-    await this.#disk.syncNames(this.#directory)
-  }
-
-  [Symbol.dispose](): void {
-    this.#active?.file.close()
-    this.#active = null
-  }
-
-  async #roll(baseOffset: number): Promise<void> {
-    await this.#active?.file.sync()
-    this[Symbol.dispose]()
-    const path = join(this.#directory, `${String(baseOffset).padStart(20, '0')}.log`)
-    this.#active = { file: this.#disk.open(path, { create: true }), baseOffset, bytes: 0 }
-  }
+  await log.finish()
 }
