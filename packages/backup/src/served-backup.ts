@@ -12,7 +12,7 @@ import { Broker, type StartOptions } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
 import { abortTransaction, alterGroupOffsets, createAcls, createTopics, describeProducers } from '@ottla/client/admin'
 import type { Acl } from '@ottla/protocol'
-import { formatCheckpoint, LOG_START_NAME } from '@ottla/storage'
+import { describesLogs, formatCheckpoint, LOG_START_NAME, PARTITION_METADATA_NAME } from '@ottla/storage'
 import type { BackupDirectory } from './directory.ts'
 import { type Backup, partitionsOf, type Settings, segmentPath } from './manifest.ts'
 import { servedSettings } from './topic-settings.ts'
@@ -89,15 +89,13 @@ export class ServedBackup implements AsyncDisposable {
   #addSegments(backupPath: string, { topics }: Backup): void {
     const disk = this.#disk
     const create = (path: string) => disk.open(join(this.#path, path), { create: true }).close()
-    for (const { name } of disk.list(this.#path)) {
-      if (/checkpoint$|^\.ottla_logs$|^\.kafka_cleanshutdown$/.test(name)) disk.remove(join(this.#path, name))
-    }
+    for (const { name } of disk.list(this.#path)) if (describesLogs(name)) disk.remove(join(this.#path, name))
     const partitions = partitionsOf(topics)
     const starts = partitions.map(({ topic, partition, startOffset }) => `${topic} ${partition} ${startOffset}`)
     disk.replaceFile(join(this.#path, LOG_START_NAME), Buffer.from(formatCheckpoint(starts)))
     for (const { name, segments, endOffset } of partitions) {
       for (const file of disk.list(join(this.#path, name))) {
-        if (file.name !== 'partition.metadata') disk.remove(join(this.#path, name, file.name))
+        if (file.name !== PARTITION_METADATA_NAME) disk.remove(join(this.#path, name, file.name))
       }
       // The active segment is a real file, so that the broker appends to no file of the backup.
       for (const { baseOffset } of [...segments, { baseOffset: endOffset }]) create(segmentPath(name, baseOffset))

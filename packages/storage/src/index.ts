@@ -5,12 +5,15 @@ export { formatCheckpoint, LOG_START_NAME, LogDirectoryCheckpoints, OffsetCheckp
 export { DelayedRemovals } from './files/delayed-removals.ts'
 export {
   CHECKSUMS_SUFFIX,
+  CLEAN_SHUTDOWN_NAME,
   DAMAGED_SUFFIX,
   DELETED_SUFFIX,
+  describesLogs,
   fileName,
   fileNamesIn,
   JOURNAL_PREFIX,
   LOG_SUFFIX,
+  LOG_SUMMARIES_NAME,
   META_PROPERTIES_NAME,
   OFFSET_INDEX_SUFFIX,
   offsetInName,
@@ -51,12 +54,7 @@ export {
   type ReadLease,
   type ReadRequest,
 } from './read-lease.ts'
-export {
-  LOG_SUMMARIES_NAME,
-  type RememberedLog,
-  readLogSummaries,
-  writeLogSummaries,
-} from './recovery/log-summaries-file.ts'
+export { type RememberedLog, readLogSummaries, writeLogSummaries } from './recovery/log-summaries-file.ts'
 export { isSameStamp, type LogSummary, stampOf } from './recovery/log-summary.ts'
 export { lostSegmentIn, lostStartIn } from './recovery/missing-segments.ts'
 export {

@@ -28,11 +28,18 @@ export const RECORDS_LOST_NAME = 'records.lost'
 
 /** Only log directories have this file, which distinguishes them from partition directories. */
 export const META_PROPERTIES_NAME = 'meta.properties'
+export const CLEAN_SHUTDOWN_NAME = '.kafka_cleanshutdown'
+export const LOG_SUMMARIES_NAME = '.ottla_logs'
 /** The prefix of the journal files in a log directory. */
 export const JOURNAL_PREFIX = '.ottla_journal_'
 
 const OFFSET_DIGITS = 20
 const NAME = /^(\d{20})(\.[a-z]+)$/
+
+/** Whether this file of a log directory describes its logs, and so is wrong for any other logs. */
+export function describesLogs(name: string): boolean {
+  return /^[a-z-]+-checkpoint$/.test(name) || name === CLEAN_SHUTDOWN_NAME || name === LOG_SUMMARIES_NAME
+}
 
 export function fileName(offset: number, suffix: string): string {
   return String(offset).padStart(OFFSET_DIGITS, '0') + suffix

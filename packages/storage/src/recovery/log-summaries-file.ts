@@ -14,9 +14,8 @@
 import type { BlockingDisk, Disk } from '@ottla/base/disk'
 import { crc32c } from '@ottla/protocol/records'
 import { HIGH_WATERMARK_NAME, LOG_START_NAME, RECOVERY_POINT_NAME } from '../files/checkpoint-file.ts'
+import { LOG_SUMMARIES_NAME } from '../files/file-names.ts'
 import type { LogStamp, LogSummary } from './log-summary.ts'
-
-export const LOG_SUMMARIES_NAME = '.ottla_logs'
 
 const TITLE = 'ottla-logs 1 '
 const CHECKPOINTS = [RECOVERY_POINT_NAME, LOG_START_NAME, HIGH_WATERMARK_NAME]

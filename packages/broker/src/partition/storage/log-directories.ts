@@ -36,6 +36,7 @@ import {
 } from '@ottla/base/disk'
 import type { Uuid } from '@ottla/protocol'
 import {
+  CLEAN_SHUTDOWN_NAME,
   isDiskFault,
   journalFilesIn,
   LOG_SUMMARIES_NAME,
@@ -52,7 +53,6 @@ import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
 import { TruncatedRecords } from './truncated-records.ts'
 
 const LOCK = '.lock'
-const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 const BOOT = '.ottla_boot'
 const GENERATION = '.ottla_generation'
 /**
@@ -146,8 +146,10 @@ export class LogDirectory {
     // The clean shutdown marker is never written while a journal exists. If both exist, a snapshot was copied over the
     // directory, and the marker is stale.
     const hasJournal = properties.reservation !== '' && journalFilesIn(disk, path).length > 0
-    this.wasCleanlyStopped = !hasJournal && disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
-    this.stoppedEpoch = this.wasCleanlyStopped ? epochIn(disk.readFile(`${path}/${CLEAN_SHUTDOWN}`).toString()) : null
+    this.wasCleanlyStopped = !hasJournal && disk.exists(`${path}/${CLEAN_SHUTDOWN_NAME}`)
+    this.stoppedEpoch = this.wasCleanlyStopped
+      ? epochIn(disk.readFile(`${path}/${CLEAN_SHUTDOWN_NAME}`).toString())
+      : null
     this.#isJournalStale = this.wasCleanlyStopped || (properties.nodeId !== undefined && properties.reservation === '')
     this.generation = generationIn(disk, path)
     this.checkpoints = new LogDirectoryCheckpoints({ disk, syncs }, path)
@@ -321,7 +323,7 @@ export class LogDirectory {
 
   /** Removes the clean shutdown marker: see the crash rule at the top of this file. */
   beginUse(run: Run = UNKNOWN_RUN): void {
-    const paths = [CLEAN_SHUTDOWN, LOG_SUMMARIES_NAME].map((name) => `${this.path}/${name}`)
+    const paths = [CLEAN_SHUTDOWN_NAME, LOG_SUMMARIES_NAME].map((name) => `${this.path}/${name}`)
     const left = paths.filter((path) => this.#disk.exists(path))
     for (const path of left) this.#disk.remove(path)
     if (left.length > 0) this.#idleDisk.syncDirectory(this.path)
@@ -396,7 +398,7 @@ export class LogDirectory {
   /** Writes the clean shutdown marker. Every log must be closed. */
   endUse(brokerEpoch: number): void {
     const marker = JSON.stringify({ version: 0, brokerEpoch })
-    this.#idleDisk.replaceFile(`${this.path}/${CLEAN_SHUTDOWN}`, Buffer.from(marker))
+    this.#idleDisk.replaceFile(`${this.path}/${CLEAN_SHUTDOWN_NAME}`, Buffer.from(marker))
   }
 
   /**
