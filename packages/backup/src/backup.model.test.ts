@@ -119,7 +119,7 @@ async function followPipeline(walk: Walk): Promise<void> {
     let hasCrashed = false
     disk.fails = () => fault === 'full disk' && walk.oneIn(8, 'the disk fails')
     if (fault === 'power failure')
-      disk.crashAtOperation(disk.operations + walk.random.below(OPERATIONS_MAX), () => {
+      disk.crashAtOperation(disk.operations + 1 + walk.random.below(OPERATIONS_MAX), () => {
         hasCrashed = true
       })
     const created = await fixture

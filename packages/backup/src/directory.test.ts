@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
-import { BackupDirectory } from './directory.ts'
+import { BackupDirectory, chooseBackup } from './directory.ts'
+import type { Backup } from './manifest.ts'
 import { SimulatedDisk } from './testing/simulated-backups.ts'
+import { writeBackup } from './testing/written-backups.ts'
 
 const [FIRST, SECOND, THIRD] = ['2027-01-01T00-00-00Z', '2037-01-01T00-00-59Z', '2037-01-01T00-01-00Z'] as const
 
@@ -37,4 +39,113 @@ test('without locks, a backup can be read, and a run names the cause', async () 
   await directory.beginReading(FIRST, 'reader')[Symbol.asyncDispose]()
   assert.deepEqual(namesIn(directory), [FIRST])
   await assert.rejects(directory.beginWriting(), /No locks/)
+})
+
+test('only directories with the name of a backup are listed', () => {
+  const directory = directoryWith(FIRST, `${SECOND}.old`, `old-${SECOND}`, 'lost+found', '.incomplete')
+  directory.disk.replaceFile(`/backups/${THIRD}`, Buffer.alloc(0))
+  assert.deepEqual(directory.ids(), [FIRST])
+})
+
+test('a backup takes the name of its directory, and an unreadable manifest is not called missing', async () => {
+  const directory = directoryWith(FIRST)
+  const { id } = await writeBackup(directory)
+  directory.disk.rename(directory.pathOf(id), directory.pathOf(SECOND))
+  assert.equal((directory.read(SECOND) as Backup).id, SECOND)
+  assert.match(`${directory.read(FIRST)}`, /manifest.json is missing$/)
+  directory.disk.failNext({ operation: 'read', code: 'EIO' })
+  assert.equal((directory.read(SECOND) as DiskError).code, 'EIO')
+})
+
+test('a run removes what a killed one has left, and releases the lock however it ends', async () => {
+  const directory = directoryWith('.incomplete/a-0', '.removed/a-0')
+  const { disk, incompletePath } = directory
+  disk.failNext({ operation: 'remove', code: 'EIO' })
+  await assert.rejects(directory.beginWriting(), { code: 'EIO' })
+  const writing = await directory.beginWriting()
+  assert.deepEqual([namesIn(directory), disk.list(incompletePath)], [['.incomplete', '.lock'], []])
+  await assert.rejects(directory.beginWriting(), /Another "ottla backup create" is writing/)
+  disk.failNext({ operation: 'remove', code: 'EIO' })
+  await writing[Symbol.asyncDispose]()
+  await (await directory.beginWriting())[Symbol.asyncDispose]()
+  assert.deepEqual(namesIn(directory), ['.lock'])
+})
+
+const PARTIAL = { groupDamage: ['Some groups'] }
+const EMPTY = { records: { a: 0, _schemas: 1 } }
+
+/** The backups from the oldest to the newest, the count to keep, the indexes of those that stay, and the number of warnings. */
+for (const [name, backups, keep, kept, warnings] of [
+  ['keeps the newest backups', [{}, {}, {}, {}], 2, '2 3', 0],
+  ['keeps all of as many backups', [{}, {}], 2, '0 1', 0],
+  ['removes a backup with a topic that was deleted', [{}, { records: { a: 1 } }], 1, '1', 0],
+  ['counts no backup without records', [{}, EMPTY], 1, '0 1', 1],
+  ['counts a backup with an empty topic', [{}, { records: { a: 0, b: 1 } }], 1, '1', 0],
+  ['replaces an empty backup by another', [EMPTY, EMPTY], 1, '1', 0],
+  ['counts no backup that leaves out a topic', [{}, { selection: { exclude: ['b'] } }], 1, '0 1', 1],
+  ['counts no backup of another cluster', [{ clusterId: 'other' }, {}], 1, '0 1', 1],
+  ['counts no partial backup', [{}, {}, PARTIAL, PARTIAL], 1, '1 2 3', 0],
+  ['removes a partial backup', [PARTIAL, {}], 1, '1', 0],
+] as const) {
+  test(`--keep ${name}`, async () => {
+    const directory = directoryWith()
+    const ids = await Array.fromAsync(backups, async (fields) => (await writeBackup(directory, fields)).id)
+    const { removed, spared } = await directory.prune(keep)
+    const left = kept.split(' ').map((index) => ids[Number(index)])
+    assert.deepEqual([namesIn(directory), spared.length], [['.lock', ...left], warnings])
+    assert.deepEqual(
+      removed,
+      ids.filter((id) => !left.includes(id)),
+    )
+  })
+}
+
+test('--keep warns of a directory without a manifest only if there is something to remove', async () => {
+  const directory = directoryWith(FIRST)
+  await writeBackup(directory)
+  assert.deepEqual((await directory.prune(2)).spared, [])
+  assert.match((await directory.prune(1)).spared.join('\n'), /^--keep does not remove .* is missing.*$/)
+})
+
+test('a reader protects only its backup, until it ends or dies', async () => {
+  const directory = directoryWith()
+  const [first, second, third, newest] = await Array.fromAsync('1234', async () => (await writeBackup(directory)).id)
+  const reading = directory.beginReading(first!, 'a')
+  directory.beginReading(second!, 'a')
+  directory.beginReading(second!, 'b')
+  assert.throws(() => directory.beginReading(first!, 'a'), /already running/)
+  const { removed, spared } = await directory.prune(1)
+  assert.deepEqual([removed, spared.length], [[third], 2])
+  await reading[Symbol.asyncDispose]()
+  assert.ok(!namesIn(directory).join().includes(`.reading-${first}`))
+  assert.deepEqual((await directory.prune(1)).removed, [first])
+  directory.disk.killProcess()
+  await directory.prune(1)
+  assert.deepEqual(namesIn(directory), ['.lock', newest])
+})
+
+test('a backup on a read-only file system can be read, even beside the lock of a dead reader', async () => {
+  const directory = directoryWith(FIRST, `.reading-${FIRST}-a`)
+  directory.disk.readOnly = true
+  for (const reader of 'ab')
+    await assert.doesNotReject(async () => directory.beginReading(FIRST, reader)[Symbol.asyncDispose]())
+})
+
+test('the chosen backup is the named one, or the newest that has the topics', async () => {
+  const directory = directoryWith()
+  assert.throws(() => chooseBackup(directory, {}), { code: 'ENOENT', message: '/backups has no backups' })
+  const old = (await writeBackup(directory, { records: { _schemas: 1, a: 1, b: 1 } })).id
+  const newest = (await writeBackup(directory, { records: { a: 1, c: 1 } })).id
+  const choose = (options: Parameters<typeof chooseBackup>[1]) => {
+    const { id, topics } = chooseBackup(directory, options)
+    return [id, ...topics.map(({ name }) => name)]
+  }
+  assert.deepEqual(choose({}), [newest, 'a', 'c'])
+  assert.deepEqual(choose({ topic: ['b'] }), [old, 'b'])
+  assert.deepEqual(choose({ topic: ['a'], backup: old, withSchemas: true }), [old, '_schemas', 'a'])
+  assert.throws(() => choose({ backup: FIRST }), new RegExp(`has no backup ${FIRST}: see`))
+  assert.throws(() => choose({ topic: ['b', 'c'] }), /No backup in \/backups has the topic b: see/)
+  assert.throws(() => choose({ topic: ['c'], backup: old }), new RegExp(`The backup ${old} lacks the topic c: see`))
+  directory.disk.remove(`${directory.pathOf(newest)}/manifest.json`)
+  assert.throws(() => choose({ topic: ['b'] }), /is missing. Choose another backup/)
 })

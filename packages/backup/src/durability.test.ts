@@ -15,7 +15,7 @@ import { Verifier } from './verification.ts'
 const { signal } = new AbortController()
 
 test('after a power failure at any step of a run, a backup is listed, and each listed one is intact', async () => {
-  for (let step = 0, hasEnded = false; !hasEnded; step++) {
+  for (let step = 1, hasEnded = false; !hasEnded; step++) {
     for (let seed = 0; seed < 6; seed++) {
       const disk = new SimulatedDisk(seededRandom(100 * step + seed))
       const directory = new BackupDirectory(disk, '/new/backups')

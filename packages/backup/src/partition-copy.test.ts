@@ -1,18 +1,13 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { after, test } from 'node:test'
-import { NodeDisk } from '@ottla/base/disk'
-import { BatchBuilder } from '@ottla/protocol/records'
+import { test } from 'node:test'
 import type { PartitionBackup } from './manifest.ts'
 import { PartitionCopy } from './partition-copy.ts'
-
-const root = mkdtempSync(join(tmpdir(), 'ottla-copies-'))
-after(() => rmSync(root, { recursive: true }))
+import { SimulatedDisk } from './testing/simulated-backups.ts'
+import { batchAt } from './testing/written-backups.ts'
 
 interface Copied {
   readonly stored: PartitionBackup
+  readonly disk: SimulatedDisk
   readonly path: string
   readonly isTruncated: boolean
 }
@@ -22,18 +17,22 @@ async function copyOf(
   offsets: number[],
   { previous = undefined as Copied | undefined, isCompacted = false, value = 'a', startOffset = 0 } = {},
 ): Promise<Copied> {
-  const path = mkdtempSync(join(root, 'backup-'))
-  using copy = new PartitionCopy({ disk: new NodeDisk(), path, topic: 't', partition: 0, previous })
+  const disk = previous?.disk ?? new SimulatedDisk()
+  const path = `/backup-${disk.list('/').length}`
+  disk.makeDirectory(path)
+  using copy = new PartitionCopy({ disk, path, topic: 't', partition: 0, previous })
   const endOffset = (offsets.at(-1) ?? startOffset - 1) + 1
   for (let position = copy.begin({ startOffset, endOffset }, { isCompacted }); position < endOffset; ) {
     const baseOffset = offsets.find((offset) => offset >= position)!
-    const builder = new BatchBuilder()
-    builder.append({ timestampMs: baseOffset, key: 'k', value })
-    position = (await copy.take(Buffer.from(builder.build({ baseOffset, leaderEpoch: 3 }))))
-      ? baseOffset + 1
-      : copy.endOffset
+    position = (await copy.take(batchAt(baseOffset, { value }))) ? baseOffset + 1 : copy.endOffset
   }
-  return { stored: await copy.finish(), path, isTruncated: copy.isTruncated }
+  const stored = await copy.finish()
+  const files = disk.exists(`${path}/t-0`) ? disk.list(`${path}/t-0`).map(({ name }) => Number.parseInt(name, 10)) : []
+  assert.deepEqual(
+    [files, stored.startOffset, stored.endOffset, disk.openFiles],
+    [stored.segments.map(({ baseOffset }) => baseOffset), startOffset, endOffset, 0],
+  )
+  return { stored, disk, path, isTruncated: copy.isTruncated }
 }
 
 const rangesOf = ({ stored }: Copied) =>
@@ -43,6 +42,7 @@ for (const [name, offsets, options, ranges, isTruncated] of [
   ['an unchanged log is shared', [0, 1, 2], {}, '0-3', false],
   ['new records get a segment of their own', [0, 1, 2, 3, 4], {}, '0-3 3-5', false],
   ['a segment stays while it has a retained record', [2, 3], { startOffset: 2 }, '0-3 3-4', false],
+  ['a gap in a log without compaction changes nothing', [2, 5], {}, '0-3 3-6', false],
   ['an expired segment is dropped', [3, 4], { startOffset: 3 }, '3-5', false],
   ['a log that has passed the backup is copied again', [7, 8], { startOffset: 7 }, '7-9', false],
   ['an emptied log has no segment', [], { startOffset: 9 }, '', false],
@@ -84,4 +84,71 @@ test('segments adjoin and have 32-bit offsets, however wide a gap is', async () 
   )
   assert.ok(segments.every(({ baseOffset, endOffset }) => endOffset - baseOffset < 2 ** 31))
   assert.equal(segments.at(-1)!.endOffset, 5e9 + 2)
+})
+
+test('a segment is dropped when all its records have expired', async () => {
+  const previous = await copyOf([0, 1, 2, 3], { previous: await copyOf([0, 1]) })
+  assert.equal(rangesOf(await copyOf([2, 3], { startOffset: 2, previous })), '2-4')
+})
+
+test('a log that starts earlier than its copy is copied again', async () => {
+  assert.equal(rangesOf(await copyOf([0, 1, 2], { previous: await copyOf([1, 2], { startOffset: 1 }) })), '0-3')
+})
+
+test('a compacted copy stays until it has more than doubled since it was last copied whole', async () => {
+  const next = (end: number, previous: Copied, isCompacted = true) =>
+    copyOf([...Array(end).keys()], { isCompacted, previous })
+  const doubled = await next(2, await copyOf([0]))
+  const tripled = await next(3, doubled)
+  assert.deepEqual([rangesOf(tripled), rangesOf(await next(4, tripled, false))], ['0-1 1-2 2-3', '0-1 1-2 2-3 3-4'])
+  assert.equal(rangesOf(await next(6, await next(5, await next(4, tripled)))), '0-4 4-5 5-6')
+})
+
+test('neither a large segment is merged, nor one whose offsets would not fit', async () => {
+  let large = await copyOf([0], { value: 'x'.repeat(1024 * 1024 - 73) })
+  assert.equal(large.stored.segments[0]!.bytes, 1024 * 1024)
+  large = { ...large, stored: { ...large.stored, lastBatch: (await copyOf([0])).stored.lastBatch } }
+  for (let offset = 1; offset <= 17; offset++) large = await copyOf([offset - 1, offset], { previous: large })
+  assert.equal(rangesOf(large), '0-1 1-17 17-18')
+  for (const [last, count] of [
+    [2 ** 31 - 2, 2],
+    [2 ** 31 - 1, 17],
+  ] as const) {
+    let previous = await copyOf([0])
+    for (let offset = 1; offset < 16; offset++) previous = await copyOf([offset - 1, offset], { previous })
+    assert.equal((await copyOf([15, last], { previous })).stored.segments.length, count)
+  }
+})
+
+test('only a refused link is replaced by a copy', async () => {
+  const previous = await copyOf([0])
+  previous.disk.link = () => assert.fail('A bug')
+  await assert.rejects(copyOf([0], { previous }), /A bug/)
+})
+
+test('a later pass continues the copy, checks its last batch only after a doubt, and reports new gaps', async () => {
+  const disk = new SimulatedDisk()
+  using copy = new PartitionCopy({ disk, path: '/backup', topic: 't', partition: 0 })
+  const begin = (startOffset: number, endOffset: number) =>
+    copy.begin({ startOffset, endOffset }, { isCompacted: true })
+  assert.deepEqual([begin(0, 4), copy.lastEpoch], [0, -1])
+  await copy.take(batchAt(0, { count: 2 }))
+  assert.deepEqual([copy.hasGaps, copy.lastEpoch], [false, 3])
+  await copy.take(batchAt(3))
+  assert.equal(copy.hasGaps, true)
+  assert.deepEqual([begin(4, 6), copy.hasGaps, copy.startOffset], [4, false, 0])
+  const thinned = batchAt(4)
+  const lastOffsetDeltaAt = 23
+  thinned.writeInt32BE(1, lastOffsetDeltaAt)
+  await copy.take(thinned)
+  assert.equal(copy.hasGaps, true)
+  copy.doubt()
+  assert.deepEqual([copy.lastEpoch, begin(0, 7)], [-1, 5])
+  assert.equal(await copy.take(batchAt(5)), false)
+  assert.deepEqual([copy.endOffset, copy.lastEpoch, disk.list('/backup/t-0')], [0, -1, []])
+  await copy.take(batchAt(0))
+  assert.deepEqual([begin(2, 3), copy.startOffset, copy.firstStartOffset], [2, 2, 0])
+  await copy.take(batchAt(2))
+  copy[Symbol.dispose]()
+  assert.equal(disk.openFiles, 0)
 })

@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { bytesOf, damageOf } from './manifest.ts'
+import { endsOf, type SimulatedBackups, withBackups } from './testing/simulated-backups.ts'
+
+/** Each partition gets one batch for each size. */
+async function fillWith({ client }: SimulatedBackups, { partitions = 1, sizes = [1] }): Promise<void> {
+  await createTopics(client, [{ name: 'a', partitions }])
+  await using producer = new Producer(client, { compression: 'none' })
+  for (const size of sizes)
+    await producer.sendBatch(
+      'a',
+      Array.from({ length: partitions }, (_, partition) => ({ partition, value: 'x'.repeat(size) })),
+    )
+}
+
+test(
+  'the progress counts the records and bytes, and an abort ends the copy at the next batch',
+  withBackups(async (site) => {
+    await site.fill('a', 'b')
+    const seen: { records: number; bytes: number }[] = []
+    const { backup } = await site.create({ onProgress: (done) => void seen.push({ ...done }) })
+    assert.deepEqual(seen.at(-1), { records: 16, bytes: bytesOf(backup.topics) })
+    const stop = new AbortController()
+    let calls = 0
+    const onProgress = () => stop.abort(new Error(`Stopped at ${++calls}`))
+    await assert.rejects(site.create({ full: true, signal: stop.signal, onProgress }), /Stopped at 1/)
+    assert.equal(calls, 1)
+  }),
+)
+
+test(
+  'the rate limit spreads the batches evenly, also after a pause, and bounds the responses',
+  withBackups(async (site) => {
+    await fillWith(site, { sizes: Array(12).fill(930) })
+    const timesMs: number[] = []
+    const onProgress = () => void timesMs.push(site.time.monotonicMs())
+    const sizes: number[] = []
+    site.faults.on(Fetch, async (_, send) => {
+      if (sizes.length === 2) await site.time.sleep(9000)
+      const response = await send()
+      const records = response.responses[0]?.partitions[0]?.records
+      if (records?.length) sizes.push(records.length)
+      return response
+    })
+    await site.create({ rateMax: 2000, onProgress })
+    const gapsMs = timesMs.slice(1).map((timeMs, index) => timeMs - timesMs[index]!)
+    assert.deepEqual([gapsMs.length, gapsMs.filter((gapMs) => Math.abs(gapMs - 500) > 20).length], [11, 1], `${gapsMs}`)
+    assert.ok(Math.max(...sizes) <= 2000, `${sizes}`)
+  }),
+)
+
+test(
+  'a backup of many partitions has at most 128 open files',
+  withBackups(async (site) => {
+    await fillWith(site, { partitions: 130 })
+    const counts: number[] = []
+    const { backup } = await site.create({ onProgress: () => void counts.push(site.disk.openFiles) })
+    assert.deepEqual([Math.max(...counts), counts.length, endsOf(backup).match(/=1/g)!.length], [128, 130, 130])
+  }),
+)
+
+test(
+  'a failed fsync fails the run',
+  withBackups(async ({ fill, disk, create, directory }) => {
+    await fill('a')
+    disk.failNext({ operation: 'sync', code: 'EIO' })
+    await assert.rejects(create(), { code: 'EIO' })
+    assert.deepEqual(directory.ids(), [])
+  }),
+)
+
+test(
+  'a run does not wait for a partition that has failed',
+  withBackups(async (site) => {
+    await createTopics(site.client, [{ name: 'empty' }])
+    await site.fill('a')
+    let isFirst = true
+    site.faults.on(Fetch, async ({ topics }, send) => {
+      const response = await send()
+      if (isFirst && topics[0]!.partitions[0]!.fetchOffset === 0) {
+        isFirst = false
+        await site.time.sleep(1000)
+        Object.assign(response.responses[0]!.partitions[0]!, { errorCode: 1, records: null })
+      }
+      return response
+    })
+    const startMs = site.time.monotonicMs()
+    const { backup } = await site.create()
+    assert.deepEqual([endsOf(backup), damageOf(backup)], ['a-0=4 a-1=4 empty-0=0', []])
+    assert.ok(site.time.monotonicMs() - startMs < 5000)
+  }),
+)
