@@ -131,7 +131,7 @@ test('the events of a console session and of a token at the registry have the us
   const accessToken = provider.token('alice', { iss: issuer, groups: ['payments'] })
   const cookies = new SealedCookies(consoleUrl, JWT_SECRET)
   const lifetimeMs = 600_000
-  const times = { expiresMs: Date.now() + lifetimeMs, renewMs: Date.now() + lifetimeMs }
+  const times = { begunMs: 0, issuedMs: 0, expiresMs: Date.now() + lifetimeMs, renewMs: Date.now() + lifetimeMs }
   const [value] = await sealSession({ accessToken, idToken: null, user: 'alice', name: 'Alice A.', ...times }, cookies)
   const cookie = cookies.set(cookieName(0), { value: value!, lifetimeMs }).split(';')[0]!
   const register = { body: { schema: '"int"' }, as: `Bearer ${accessToken}` }

@@ -3,7 +3,7 @@ import { randomUuid } from '@ottla/base'
 import { type OwnerPosition, readOwner, writeOwner } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError } from './access.ts'
 
-/** A cluster below level 5 of `ottla.metadata` has no position, and takes the object over when it has expired. */
+/** A broker takes over an object without a position when it has expired. */
 const EXPIRY_MS = 1000
 
 /**

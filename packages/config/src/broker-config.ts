@@ -49,8 +49,6 @@ export interface BrokerConfigParts {
   readonly hostName: string | null
   /** The settings from files and the command line, by name, validated and in canonical form. */
   readonly written: ReadonlyMap<string, string>
-  /** Defaults that depend on the cluster's state. They replace the defaults in the configuration tables. */
-  readonly defaults?: ReadonlyMap<string, string>
 }
 
 export class BrokerConfig {
@@ -129,12 +127,6 @@ export class BrokerConfig {
     return values.size === 0 ? this : this.withDynamic({ broker: new Map([...this.#stored.broker, ...values]) })
   }
 
-  /** Returns a copy with a different default for one setting. */
-  withDefault(name: string, value: string): BrokerConfig {
-    const defaults = new Map(this.#parts.defaults).set(name, value)
-    return new BrokerConfig({ ...this.#parts, defaults }, this.#stored)
-  }
-
   /**
    * Returns all values of the setting and its synonyms, in order of precedence: per-broker dynamic, cluster-wide
    * dynamic, static, default. As in Kafka's DescribeConfigs, synonyms that precede the first value of the setting
@@ -159,7 +151,7 @@ export class BrokerConfig {
 
   /** Returns the setting as a string, or null if it has neither a value nor a default. */
   text(name: string): string | null {
-    return this.#override(name) ?? this.#parts.defaults?.get(name) ?? keyNamed(name).defaultValue
+    return this.#override(name) ?? keyNamed(name).defaultValue
   }
 
   /**
@@ -418,7 +410,7 @@ export class BrokerConfig {
   }
 
   #defaultSetting(name: string): ConfigSetting[] {
-    const value = this.#parts.defaults?.get(name) ?? BROKER_KEYS.get(name)?.defaultValue ?? null
+    const value = BROKER_KEYS.get(name)?.defaultValue ?? null
     return value === null ? [] : [{ name, value, source: CONFIG_SOURCE.default }]
   }
 

@@ -28,7 +28,7 @@ export const CLUSTER_KEYS: readonly ConfigKey[] = [
   int('default.replication.factor', '1'),
   int('delete.records.purgatory.purge.interval.requests', '1'),
   int('fetch.purgatory.purge.interval.requests', '1000'),
-  boolean('follower.fetch.last.tiered.offset.enable', 'false', { update: 'cluster-wide', level: 1 }),
+  boolean('follower.fetch.last.tiered.offset.enable', 'false', { update: 'cluster-wide' }),
   int('initial.broker.registration.timeout.ms', '60000'),
   string('inter.broker.listener.name', null),
   long('internal.metadata.delete.delay.millis', '60000', { importance: 'low', internal: true }),
@@ -44,7 +44,7 @@ export const CLUSTER_KEYS: readonly ConfigKey[] = [
   long('metadata.max.retention.bytes', '104857600', { importance: 'high' }),
   long('metadata.max.retention.ms', '604800000', { importance: 'high' }),
   int('node.id', null, { importance: 'high', min: 0, required: true }),
-  int('num.replica.fetchers', '1', { importance: 'high', update: 'cluster-wide', min: 1, level: 1 }),
+  int('num.replica.fetchers', '1', { importance: 'high', update: 'cluster-wide', min: 1 }),
   list('process.roles', null, {
     importance: 'high',
     valid: { list: { emptyAllowed: false, nullAllowed: false, itemOneOf: ['broker', 'controller'] } },
@@ -70,16 +70,15 @@ export const CLUSTER_KEYS: readonly ConfigKey[] = [
     valid: { oneOf: ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] },
   }),
   long('server.max.startup.time.ms', '9223372036854775807', { min: 0, internal: true }),
-  boolean('unclean.leader.election.enable', 'false', { importance: 'high', update: 'cluster-wide', level: 1 }),
+  boolean('unclean.leader.election.enable', 'false', { importance: 'high', update: 'cluster-wide' }),
   long('unclean.leader.election.interval.ms', '300000', { min: 1, internal: true }),
 ]
 
 export const DYNAMIC_ONLY_KEYS: readonly ConfigKey[] = [
-  long('follower.replication.throttled.rate', '9223372036854775807', { update: 'cluster-wide', min: 0, level: 1 }),
-  long('leader.replication.throttled.rate', '9223372036854775807', { update: 'cluster-wide', min: 0, level: 1 }),
+  long('follower.replication.throttled.rate', '9223372036854775807', { update: 'cluster-wide', min: 0 }),
+  long('leader.replication.throttled.rate', '9223372036854775807', { update: 'cluster-wide', min: 0 }),
   long('replica.alter.log.dirs.io.max.bytes.per.second', '9223372036854775807', {
     update: 'cluster-wide',
     min: 0,
-    level: 1,
   }),
 ]

@@ -168,8 +168,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The free disk space below which the partitions in a log directory reject producers, so that consumers, offset commits and deletions keep working. -1: 5 % of the disk, between 32 MiB and 1 GiB, but at most a quarter of the disk. 0 disables the reserve.',
   'log.flush.offset.checkpoint.interval.ms': 'How often the checkpoint files are written.',
   'log.initial.task.delay.ms': 'The delay between startup and the first retention check.',
-  'log.journal':
-    'Whether small batches of all partitions of a log directory share one fsync, in a journal file. If not set: true when the feature ottla.metadata is at level 4 or higher at startup, as in a new cluster.',
+  'log.journal': 'Whether small batches of all partitions of a log directory share one fsync, in a journal file.',
   'log.retention.check.interval.ms': 'How often the broker checks for segments to delete.',
   'log.write.caching': 'The default of the topic setting write.caching. It does not apply to __transaction_state.',
   'max.connection.creation.rate':

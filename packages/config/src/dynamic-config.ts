@@ -24,9 +24,7 @@ export function dynamicOverrides(image: MetadataImage, brokerId: number): Dynami
 }
 
 export function dynamicBrokerKey(name: string): ConfigKey | undefined {
-  const key = BROKER_KEYS.get(name) ?? BROKER_DYNAMIC_ONLY_KEYS.get(name) ?? prefixedKey(name)
-  // Earlier releases ignore every stored listener setting, so no value is exempt from its feature level as a default.
-  return key !== undefined && isListenerSetting(name) ? { ...key, defaultValue: null } : key
+  return BROKER_KEYS.get(name) ?? BROKER_DYNAMIC_ONLY_KEYS.get(name) ?? prefixedKey(name)
 }
 
 /** Whether the setting can be changed dynamically on this broker. */

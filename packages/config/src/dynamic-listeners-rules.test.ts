@@ -1,6 +1,7 @@
 /** Each row changes one setting, so that no other one can cause its outcome. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { BrokerConfig } from './broker-config.ts'
 import { brokenRules } from './constraints.ts'
 import {
   changedAccessSetting,
@@ -23,6 +24,14 @@ const OUT = 'listener.name.out.'
 
 function configWith(stored: Settings, file: Settings = {}) {
   return loadConfig({ overrides: { ...FILE, ...file } }).config.withDynamic({ broker: new Map(Object.entries(stored)) })
+}
+
+/** Like `configWith`, for a file that `loadConfig` would reject. */
+function uncheckedConfig(stored: Settings, file: Settings) {
+  const { nodeId, listeners } = configWith({})
+  const written = new Map(Object.entries({ ...FILE, ...file }))
+  const broker = new Map(Object.entries(stored))
+  return new BrokerConfig({ nodeId, listeners, hostName: null, written }).withDynamic({ broker })
 }
 
 for (const [name, value, affectsAccess] of [
@@ -139,7 +148,7 @@ test('a new TLS listener is refused if the file names a Java class that it would
 
 test('stored settings are blamed only for the rules that they break, and only while they apply', () => {
   const stored = { [`${OUT}max.connections`]: '5' }
-  const broken = configWith({}).withDefault('audit.topic.name', 'a b')
+  const broken = uncheckedConfig({}, { 'audit.topic.name': 'a b' })
   assert.equal(brokenRules(broken).length, 1)
   assert.deepEqual(storedListenerProblems(broken.withDynamic({ broker: new Map(Object.entries(stored)) })), [])
   assert.equal(storedListenerProblems(configWith({ listeners: 'nonsense' })).length, 1)
@@ -187,8 +196,7 @@ test('a new listener without a host must be advertised if another listener is re
 test('a broker without stored settings in effect is not checked again', () => {
   const file = { 'ssl.client.auth': 'required' }
   const problemsOf = (stored: Settings, more: Settings = {}) =>
-    storedListenerProblems(configWith(stored, { ...file, ...more }).withDefault('ssl.trustmanager.algorithm', 'Custom'))
-      .length
+    storedListenerProblems(uncheckedConfig(stored, { ...file, ...more, 'ssl.trustmanager.algorithm': 'Custom' })).length
   const stored = { [`${OUT}max.connections`]: '5' }
   assert.deepEqual(
     [problemsOf(stored), problemsOf({}), problemsOf(stored, { 'dynamic.listeners.enable': 'false' })],

@@ -2,7 +2,6 @@
  * The rules for dynamic listener settings (KIP-226) that follow from the settings alone. The broker that a change
  * concerns also checks its files, ports and peers (`packages/broker/src/lifecycle/listener-changes.ts`).
  */
-import { SECURITY_LEVEL } from '@ottla/metadata'
 import { type BrokerConfig, NO_OVERRIDES } from './broker-config.ts'
 import { brokenRules } from './constraints.ts'
 import { KERBEROS_RULES } from './kerberos-rules.ts'
@@ -30,7 +29,7 @@ export function prefixedKey(name: string): ConfigKey | undefined {
   )
   if (base === undefined || name.length <= `${PREFIX}.${base.name}`.length) return undefined
   const updateMode = LIMITS.test(base.name) ? 'cluster-wide' : 'per-broker'
-  return { ...base, name, updateMode, level: SECURITY_LEVEL }
+  return { ...base, name, updateMode }
 }
 
 /** Returns why a broker cannot start with its dynamic listener settings. */

@@ -25,11 +25,6 @@ export interface ConfigKey {
   readonly sensitive: boolean
   /** Whether DescribeConfigs omits the setting unless it is set. */
   readonly internal: boolean
-  /**
-   * For a setting that is stored in the metadata: the level of `ottla.metadata` that any value but the default needs.
-   * The package's README explains how to choose it.
-   */
-  readonly level?: number
   /** For a topic setting: the broker settings that provide its default. The first one that is set takes precedence. */
   readonly brokerSynonyms: readonly BrokerSynonym[]
   /** For a group setting: the broker settings that provide its default and its bounds. */
@@ -89,7 +84,6 @@ export interface RowOptions {
   readonly required?: true
   readonly sensitive?: true
   readonly internal?: true
-  readonly level?: number
   readonly from?: readonly (string | BrokerSynonym)[]
   readonly defaultFrom?: string
   readonly minFrom?: string

@@ -3,10 +3,10 @@ import { anyItems, boolean, type ConfigKey, int, list, long, password, row, stri
 import { OTTLA_TOPIC_KEYS } from './topic-keys.ts'
 
 /**
- * The broker setting that provides the default of one of Ottla's topic settings has the same type, values and level.
+ * The broker setting that provides the default of one of Ottla's topic settings has the same type and values.
  */
-const TOPIC_DEFAULTS = OTTLA_TOPIC_KEYS.flatMap(({ type, defaultValue, valid, level, brokerSynonyms }) =>
-  brokerSynonyms.map(({ name }) => row(type)(name, defaultValue, { update: 'cluster-wide', valid, level })),
+const TOPIC_DEFAULTS = OTTLA_TOPIC_KEYS.flatMap(({ type, defaultValue, valid, brokerSynonyms }) =>
+  brokerSynonyms.map(({ name }) => row(type)(name, defaultValue, { update: 'cluster-wide', valid })),
 )
 
 /** The setting that names the claim with the groups of an OAuth token's user. */
@@ -28,11 +28,11 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   long('audit.retention.ms', '7776000000', { valid: { min: 3_600_000, also: [-1] } }),
   string('audit.topic.name', '__audit_log', { valid: { nonNull: true, nonEmpty: true } }),
   // These settings configure the continuous balancer of `ottla start`.
-  long('balancer.broker.failure.ms', '900000', { update: 'cluster-wide', min: 0, level: 1 }),
-  long('balancer.disk.failure.ms', '-1', { update: 'cluster-wide', min: -1, level: 1 }),
-  boolean('balancer.enable', 'false', { update: 'cluster-wide', level: 1 }),
-  list('balancer.exclude.topics', '', { update: 'cluster-wide', valid: anyItems, level: 1 }),
-  long('balancer.throttle.bytes.per.second', '52428800', { update: 'cluster-wide', min: 1000, max: 2 ** 40, level: 1 }),
+  long('balancer.broker.failure.ms', '900000', { update: 'cluster-wide', min: 0 }),
+  long('balancer.disk.failure.ms', '-1', { update: 'cluster-wide', min: -1 }),
+  boolean('balancer.enable', 'false', { update: 'cluster-wide' }),
+  list('balancer.exclude.topics', '', { update: 'cluster-wide', valid: anyItems }),
+  long('balancer.throttle.bytes.per.second', '52428800', { update: 'cluster-wide', min: 1000, max: 2 ** 40 }),
   int('brokers.per.host', '1', { min: 1, max: BROKERS_PER_HOST_MAX }),
   long('certificate.expiry.warning.ms', '2592000000', { min: 0 }),
   string('cluster.id.file', null, { valid: { nonEmpty: true } }),
@@ -59,10 +59,10 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // to everyone.
   password('console.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   string('console.url', null),
-  long('diskless.cache.bytes', '1073741824', { update: 'cluster-wide', min: 0, level: 1 }),
-  long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1, level: 1 }),
-  long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1, level: 1 }),
-  long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1, level: 1 }),
+  long('diskless.cache.bytes', '1073741824', { update: 'cluster-wide', min: 0 }),
+  long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1 }),
+  long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1 }),
+  long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1 }),
   boolean('dynamic.listeners.enable', 'true'),
   // These settings configure the HTTP gateway of `ottla start`.
   boolean('gateway.allow.anonymous', 'false'),
@@ -81,25 +81,25 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // Only tests change this setting. A manifest page of 500 segments takes a millisecond to process
   // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
-  long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1, level: 1 }),
+  long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1 }),
   // Defaults to true once every broker version that can join the cluster supports the journal
   // (lifecycle/join-cluster.ts).
-  boolean('log.journal', 'false'),
+  boolean('log.journal', 'true'),
   boolean('metrics.health', 'true'),
-  boolean('metrics.partitions', 'true', { update: 'cluster-wide', level: 1 }),
+  boolean('metrics.partitions', 'true', { update: 'cluster-wide' }),
   // The value is sensitive because it may contain a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),
   string('object.store', null, { importance: 'high' }),
-  long('producer.id.max.idle.states', '-1', { update: 'cluster-wide', valid: { min: 1, also: [-1] }, level: 1 }),
+  long('producer.id.max.idle.states', '-1', { update: 'cluster-wide', valid: { min: 1, also: [-1] } }),
   boolean('registry.allow.anonymous', 'false'),
   password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   string(GROUPS_CLAIM, null, { valid: { nonEmpty: true } }),
   boolean('sasl.oauthbearer.jwks.gate.enable', 'true'),
   string(REQUIRED_CLAIMS, null, { valid: { nonEmpty: true } }),
-  boolean('slow.disk.demotion.enable', 'false', { update: 'cluster-wide', level: 1 }),
+  boolean('slow.disk.demotion.enable', 'false', { update: 'cluster-wide' }),
   boolean('socket.sendfile.enable', 'true'),
   // The principals are separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),
   // The name and the default are those of KIP-966.
-  int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0, level: 1 }),
+  int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0 }),
 ]

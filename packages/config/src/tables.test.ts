@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'
 import { documentationOf } from './documentation.ts'
-import { isDynamic } from './dynamic-config.ts'
 import {
   BROKER_DYNAMIC_ONLY_KEYS,
   BROKER_KEYS,
   CLIENT_METRICS_RESOURCE_KEYS,
   GROUP_RESOURCE_KEYS,
-  LINK_RESOURCE_KEYS,
   TOPIC_KEYS,
 } from './tables.ts'
 import { reasonIgnored, reasonRejected, reasonTopicSettingIgnored } from './unsupported.ts'
@@ -35,34 +32,6 @@ test('every config synonym refers to a defined setting', () => {
   for (const key of GROUP_RESOURCE_KEYS.values()) {
     for (const name of [key.defaultFrom, key.minFrom, key.maxFrom]) {
       if (name !== undefined) assert.ok(BROKER_KEYS.has(name), name)
-    }
-  }
-})
-
-test('every setting that is stored in the metadata declares a supported level of ottla.metadata', () => {
-  const { minVersion, maxVersion } = SUPPORTED_FEATURES.find(({ name }) => name === METADATA_FEATURE)!
-  const tables = [
-    BROKER_DYNAMIC_ONLY_KEYS,
-    TOPIC_KEYS,
-    GROUP_RESOURCE_KEYS,
-    CLIENT_METRICS_RESOURCE_KEYS,
-    LINK_RESOURCE_KEYS,
-  ]
-  const dynamic = BROKER_KEYS.values().filter((key) => key.updateMode !== 'read-only' && isDynamic(key))
-  const stored = [...dynamic, ...tables.flatMap((table) => [...table.values()])]
-  const undeclared = stored.filter(({ level }) => level === undefined || level < minVersion || level > maxVersion)
-  assert.deepEqual(
-    undeclared.map(({ name }) => name),
-    [],
-    'See "Feature levels" in packages/config/README.md',
-  )
-})
-
-test('a broker setting needs the same level as the topic or group setting whose default it provides', () => {
-  for (const key of [...TOPIC_KEYS.values(), ...GROUP_RESOURCE_KEYS.values()]) {
-    for (const name of [...key.brokerSynonyms.map((synonym) => synonym.name), key.defaultFrom ?? '']) {
-      const level = BROKER_KEYS.get(name)?.level
-      if (level !== undefined) assert.equal(level, key.level, name)
     }
   }
 })

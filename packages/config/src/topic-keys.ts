@@ -28,7 +28,6 @@ export type TopicTrait =
   | 'attached'
 
 export interface TopicKey extends ConfigKey {
-  readonly level: number
   readonly traits: readonly TopicTrait[]
   /**
    * Whether the topic's value makes the broker read each produced record, which rules out
@@ -41,11 +40,11 @@ export interface TopicKey extends ConfigKey {
   readonly chinese: string
 }
 
-type TopicOptions = RowOptions & Pick<TopicKey, 'level' | 'traits' | 'readsRecords' | 'description' | 'chinese'>
+type TopicOptions = RowOptions & Pick<TopicKey, 'traits' | 'readsRecords' | 'description' | 'chinese'>
 
 function topicRow(type: ConfigType): (name: string, defaultValue: string | null, options: TopicOptions) => TopicKey {
-  return (name, defaultValue, { level, traits, readsRecords, description, chinese, ...options }) => {
-    return { ...row(type)(name, defaultValue, options), level, traits, readsRecords, description, chinese }
+  return (name, defaultValue, { traits, readsRecords, description, chinese, ...options }) => {
+    return { ...row(type)(name, defaultValue, options), traits, readsRecords, description, chinese }
   }
 }
 
@@ -61,7 +60,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   list('cleanup.policy', 'delete', {
     valid: { list: { emptyAllowed: true, nullAllowed: false, itemOneOf: ['compact', 'delete'] } },
     from: ['log.cleanup.policy'],
-    level: 1,
     traits: ['protected', 'mirrored'],
     readsRecords: (topic) => topic.compacted,
     description:
@@ -72,7 +70,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   int('compression.gzip.level', '-1', {
     valid: { min: 1, max: 9, also: [-1] },
     from: ['compression.gzip.level'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'The gzip level when the broker compresses: 1 to 9, or -1 for the default of gzip.',
@@ -82,7 +79,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
     min: 1,
     max: 17,
     from: ['compression.lz4.level'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'The lz4 level when the broker compresses.',
@@ -91,7 +87,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   string('compression.type', 'producer', {
     valid: { oneOf: ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'] },
     from: ['compression.type'],
-    level: 1,
     traits: ['mirrored', 'attached'],
     readsRecords: (topic) => topic.text('compression.type') !== 'producer',
     description:
@@ -102,7 +97,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
     min: -131072,
     max: 22,
     from: ['compression.zstd.level'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'The zstd level when the broker compresses.',
@@ -111,7 +105,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('delete.retention.ms', '86400000', {
     min: 0,
     from: ['log.cleaner.delete.retention.ms'],
-    level: 1,
     traits: ['mirrored'],
     readsRecords: false,
     description:
@@ -119,7 +112,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
     chinese: '压缩删除某个键的旧消息之后，其墓碑消息还会保留多久；有副本未同步时最多再延长三天。',
   }),
   boolean('errors.deadletterqueue.group.enable', 'false', {
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'Whether share groups may use this topic as a dead-letter topic for the records that they archive.',
@@ -128,7 +120,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('file.delete.delay.ms', '60000', {
     min: 0,
     from: ['log.segment.delete.delay.ms'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'How long the files of a deleted segment remain on disk.',
@@ -137,7 +128,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('flush.messages', '9223372036854775807', {
     min: 1,
     from: ['log.flush.interval.messages'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description:
@@ -147,7 +137,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('flush.ms', '9223372036854775807', {
     min: 0,
     from: ['log.flush.interval.ms', 'log.flush.scheduler.interval.ms'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'Forces an fsync after this time.',
@@ -155,7 +144,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   list('follower.replication.throttled.replicas', '', {
     valid: { form: 'throttled replicas' },
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description: 'The replicas (partition:broker, or * for all) whose replication is throttled on the follower.',
@@ -164,7 +152,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   int('index.interval.bytes', '4096', {
     min: 0,
     from: ['log.index.interval.bytes'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'The approximate number of log bytes between two entries of the offset index.',
@@ -172,7 +159,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   int('internal.segment.bytes', null, {
     internal: true,
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'Overrides segment.bytes, and may be below its minimum. For tests.',
@@ -180,7 +166,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   list('leader.replication.throttled.replicas', '', {
     valid: { form: 'throttled replicas' },
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description: 'The replicas (partition:broker, or * for all) whose replication is throttled on the leader.',
@@ -189,7 +174,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('local.retention.bytes', '-2', {
     min: -2,
     from: ['log.local.retention.bytes'],
-    level: 1,
     traits: ['attached', 'local'],
     readsRecords: false,
     description: 'The size that a partition of a tiered topic retains on local disk; -2 for retention.bytes.',
@@ -198,7 +182,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('local.retention.ms', '-2', {
     min: -2,
     from: ['log.local.retention.ms'],
-    level: 1,
     traits: ['attached', 'local'],
     readsRecords: false,
     description: 'How long a tiered topic retains records on local disk; -2 for retention.ms.',
@@ -207,7 +190,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('max.compaction.lag.ms', '9223372036854775807', {
     min: 1,
     from: ['log.cleaner.max.compaction.lag.ms'],
-    level: 1,
     traits: ['mirrored'],
     readsRecords: false,
     description: 'The maximum time until a record becomes eligible for compaction.',
@@ -217,7 +199,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
     min: 1,
     max: 2147483639,
     from: ['max.decompressed.message.bytes'],
-    level: 3,
     traits: [],
     readsRecords: (topic) => topic.number('max.decompressed.message.bytes') < 2147483639,
     description: 'The maximum size of a record in a compressed batch, after decompression.',
@@ -226,7 +207,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   int('max.message.bytes', '1048588', {
     min: 0,
     from: ['message.max.bytes'],
-    level: 1,
     traits: ['mirrored', 'attached'],
     readsRecords: false,
     description: 'The maximum size of a record batch, after compression.',
@@ -235,7 +215,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('message.timestamp.after.max.ms', '3600000', {
     min: 0,
     from: ['log.message.timestamp.after.max.ms'],
-    level: 1,
     traits: ['mirrored'],
     // The header has the largest timestamp of a batch.
     readsRecords: false,
@@ -245,7 +224,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('message.timestamp.before.max.ms', '9223372036854775807', {
     min: 0,
     from: ['log.message.timestamp.before.max.ms'],
-    level: 1,
     traits: ['mirrored'],
     readsRecords: (topic) =>
       topic.number('message.timestamp.before.max.ms') < 2 ** 63 &&
@@ -256,7 +234,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   string('message.timestamp.type', 'CreateTime', {
     valid: { oneOf: ['CreateTime', 'LogAppendTime'] },
     from: ['log.message.timestamp.type'],
-    level: 1,
     traits: ['mirrored', 'attached'],
     readsRecords: false,
     description: "CreateTime retains the producer's timestamp; LogAppendTime replaces it with the broker's time.",
@@ -266,7 +243,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
     min: 0,
     max: 1,
     from: ['log.cleaner.min.cleanable.ratio'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'A log is compacted when at least this fraction of it is dirty, that is, not compacted yet.',
@@ -275,7 +251,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('min.compaction.lag.ms', '0', {
     min: 0,
     from: ['log.cleaner.min.compaction.lag.ms'],
-    level: 1,
     traits: ['mirrored'],
     readsRecords: false,
     description: 'The minimum time for which a record remains uncompacted.',
@@ -284,7 +259,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   int('min.insync.replicas', '1', {
     min: 1,
     from: ['min.insync.replicas'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description:
@@ -293,7 +267,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   boolean('preallocate', 'false', {
     from: ['log.preallocate'],
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description: 'Whether the disk space of a new segment is allocated in advance.',
@@ -302,7 +275,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('remote.copy.lag.bytes', '-1', {
     min: -1,
     from: ['log.remote.copy.lag.bytes'],
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description:
@@ -313,7 +285,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('remote.copy.lag.ms', '0', {
     min: -1,
     from: ['log.remote.copy.lag.ms'],
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description:
@@ -322,14 +293,12 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
       '分层主题已关闭的日志段经过这段时间，或达到 remote.copy.lag.bytes 时上传；0 表示立即上传，-1 表示使用 local.retention.ms。',
   }),
   boolean('remote.log.copy.disable', 'false', {
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description: 'Whether a tiered topic stops uploading segments to the object store.',
     chinese: '分层主题是否停止向对象存储上传日志段。',
   }),
   boolean('remote.log.delete.on.disable', 'false', {
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description:
@@ -337,7 +306,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
     chinese: '确认可以删除远程日志段。未设置时，不能把 remote.storage.enable 改为 false。',
   }),
   boolean('remote.storage.enable', 'false', {
-    level: 3,
     traits: ['local'],
     readsRecords: false,
     description:
@@ -346,7 +314,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   long('retention.bytes', '-1', {
     from: ['log.retention.bytes'],
-    level: 1,
     traits: ['protected', 'mirrored', 'attached'],
     readsRecords: false,
     description:
@@ -360,7 +327,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
       { name: 'log.retention.minutes', unit: 'minutes' },
       { name: 'log.retention.hours', unit: 'hours' },
     ],
-    level: 1,
     traits: ['protected', 'mirrored', 'attached'],
     readsRecords: false,
     description: 'A segment is deleted this long after its last append (see retention.time.basis); -1 for no limit.',
@@ -369,7 +335,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   int('segment.bytes', '1073741824', {
     min: 1048576,
     from: ['log.segment.bytes'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description: 'The maximum size of a segment. The log rolls to a new segment before it exceeds this.',
@@ -378,7 +343,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   int('segment.index.bytes', '10485760', {
     min: 4,
     from: ['log.index.size.max.bytes'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description:
@@ -388,7 +352,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('segment.jitter.ms', '0', {
     min: 0,
     from: ['log.roll.jitter.ms', { name: 'log.roll.jitter.hours', unit: 'hours' }],
-    level: 1,
     traits: [],
     readsRecords: false,
     description:
@@ -398,7 +361,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   long('segment.ms', '604800000', {
     min: 1,
     from: ['log.roll.ms', { name: 'log.roll.hours', unit: 'hours' }],
-    level: 1,
     traits: [],
     readsRecords: false,
     description:
@@ -407,7 +369,6 @@ export const KAFKA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   boolean('unclean.leader.election.enable', 'false', {
     from: ['unclean.leader.election.enable'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description:
@@ -424,14 +385,12 @@ const SUBJECT_NAME_STRATEGIES = ['TopicNameStrategy', 'RecordNameStrategy', 'Top
 export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   string('audit.trail', null, {
     internal: true,
-    level: 6,
     traits: [],
     readsRecords: false,
     description: 'Marks the topic that the brokers have created for audit.enable. Clients cannot write to it.',
     chinese: '标记 broker 为 audit.enable 创建的主题。客户端不能写入该主题。',
   }),
   boolean('confluent.key.schema.validation', 'false', {
-    level: 3,
     traits: [],
     readsRecords: (topic) => topic.boolean('confluent.key.schema.validation'),
     description: 'Whether each non-null key must have the id of a schema in the built-in registry.',
@@ -439,14 +398,12 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   string('confluent.key.subject.name.strategy', SUBJECT_NAME_STRATEGIES[0]!, {
     valid: { oneOf: SUBJECT_NAME_STRATEGIES },
-    level: 3,
     traits: [],
     readsRecords: false,
     description: 'The subjects under which the schema of a key must be registered.',
     chinese: '键的 schema 必须注册在哪些 subject 下。',
   }),
   boolean('confluent.value.schema.validation', 'false', {
-    level: 3,
     traits: [],
     readsRecords: (topic) => topic.boolean('confluent.value.schema.validation'),
     description: 'Whether each non-null value must have the id of a schema in the built-in registry.',
@@ -454,15 +411,12 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   string('confluent.value.subject.name.strategy', SUBJECT_NAME_STRATEGIES[0]!, {
     valid: { oneOf: SUBJECT_NAME_STRATEGIES },
-    level: 3,
     traits: [],
     readsRecords: false,
     description: 'The subjects under which the schema of a value must be registered.',
     chinese: '值的 schema 必须注册在哪些 subject 下。',
   }),
-  // The schema registry sets this before its first write, so every level must accept it.
   boolean('deletion.protection', 'false', {
-    level: 1,
     traits: ['local'],
     readsRecords: false,
     description:
@@ -470,7 +424,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
     chinese: 'Broker 是否拒绝删除该主题或其消息、修改其 cleanup.policy 或保留设置，以及关闭其分层存储。',
   }),
   boolean('diskless.enable', 'false', {
-    level: 4,
     traits: ['local'],
     readsRecords: false,
     description:
@@ -479,7 +432,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   string('mirror.link', null, {
     internal: true,
-    level: 3,
     traits: ['local'],
     readsRecords: false,
     description:
@@ -489,7 +441,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   string('mirror.promote', null, {
     internal: true,
     valid: { oneOf: ['caught-up', 'now'] },
-    level: 3,
     traits: ['local'],
     readsRecords: false,
     description: 'Stops the mirroring: when the topic has caught up with its source (caught-up), or immediately (now).',
@@ -497,7 +448,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   string('mirror.source.id', null, {
     internal: true,
-    level: 3,
     traits: ['local'],
     readsRecords: false,
     description: 'The id of the topic in the source cluster.',
@@ -506,7 +456,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   // An earlier release ignores this, and validates every record.
   string('produce.validation', 'full', {
     valid: { oneOf: ['full', 'checksum'] },
-    level: 1,
     traits: [],
     readsRecords: false,
     description:
@@ -516,7 +465,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   // An earlier release ignores this, and deletes unfinished records too.
   string('retention.share.group', '', {
-    level: 1,
     traits: ['protected', 'local'],
     readsRecords: false,
     description:
@@ -526,7 +474,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   string('retention.time.basis', 'append', {
     from: ['log.retention.time.basis'],
     valid: { oneOf: ['timestamp', 'append'] },
-    level: 1,
     traits: ['protected'],
     readsRecords: false,
     description:
@@ -536,7 +483,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   long('share.delivery.delay.ms', '0', {
     min: 0,
-    level: 1,
     traits: [],
     readsRecords: (topic) => topic.number('share.delivery.delay.ms') > 0,
     description:
@@ -545,7 +491,6 @@ export const OTTLA_TOPIC_KEYS: readonly TopicKey[] = [
   }),
   boolean('write.caching', 'false', {
     from: ['log.write.caching'],
-    level: 1,
     traits: [],
     readsRecords: false,
     description:

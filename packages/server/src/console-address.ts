@@ -1,9 +1,9 @@
 /** Logs the console's address for `ottla start`. */
 import { bracketed, configFor, type HttpServices, type StartOptions } from '@ottla/broker/options'
 import { type BrokerConfig, isLoopback, type Listener, localHostOf } from '@ottla/config'
+import { openConsolePort } from './console-port.ts'
 import type { ServingAddresses } from './host/broker-access.ts'
 import { byPreference, hasSasl, hasTls, lacksPasswords, listenerForUsers } from './host/client-listeners.ts'
-import { openConsolePort } from './legacy/console-port.ts'
 
 const CLOSED =
   'Browsers cannot log in to the web console: add SCRAM-SHA-512 to sasl.enabled.mechanisms, or use OAUTHBEARER with console.oidc.issuer'

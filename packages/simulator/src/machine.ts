@@ -38,18 +38,14 @@ const TAIL_BYTES_MAX = 4 * 1024 * 1024
 /** The allowed excess over the cache limit, which covers the newest chunk and data that is not written to disk yet. */
 const TAIL_EXCESS_BYTES_MAX = 1.5 * 1024 * 1024
 
-/**
- * The Ottla version that a broker runs. `previous` supports one metadata level less than `current`; a number is the
- * highest level.
- */
-export type Version = 'previous' | 'current' | number
+/** The Ottla version that a broker runs. A number is the highest level of `ottla.metadata` that it supports. */
+export type Version = 'current' | number
 
 export function featuresOf(version: Version): readonly SupportedFeature[] {
   if (version === 'current') return SUPPORTED_FEATURES
-  return SUPPORTED_FEATURES.map((feature) => {
-    const highest = version === 'previous' ? feature.maxVersion - 1 : version
-    return feature.name === METADATA_FEATURE ? { ...feature, maxVersion: highest, initialLevel: highest } : feature
-  })
+  return SUPPORTED_FEATURES.map((feature) =>
+    feature.name === METADATA_FEATURE ? { ...feature, maxVersion: version, initialLevel: version } : feature,
+  )
 }
 
 /**

@@ -7,7 +7,6 @@ import { Producer } from '@ottla/client/producer'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-partitions.ts'
 import { SimulatedCluster } from './cluster.ts'
-import type { Version } from './machine.ts'
 
 /** The longest backoff of a failed log, and the interval at which a broker publishes its offline replicas. */
 const REPAIR_MS = 12_000
@@ -16,8 +15,8 @@ const TOPICS = [{ name: 't' }]
 const HEALTHY = ['1 []', '3 []', '3 []']
 const FAILED = ['1 [3]', '3 []', '3 []']
 
-async function fixture(version: Version = 'current') {
-  const cluster = await SimulatedCluster.start({ seed: 'offline', version, settings: { 'log.journal': 'false' } })
+async function fixture() {
+  const cluster = await SimulatedCluster.start({ seed: 'offline', settings: { 'log.journal': 'false' } })
   const { time } = cluster
   const client = await cluster.client()
   const assignments = [
@@ -103,10 +102,4 @@ test('a failed replica is listed again in a new session, and not after a restart
   await cluster.startBroker(3)
   await cluster.time.run(100)
   assert.deepEqual(await offline(), ['1 []', '1 []', '1 []'])
-})
-
-test('below level 6, nothing is stored, and only its own broker lists a failed replica', async () => {
-  await using w = await fixture(5)
-  await w.fail('t')
-  assert.deepEqual(await w.seen(), [HEALTHY, HEALTHY, FAILED])
 })

@@ -6,13 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { describeRecovery, type RecoveryOptions, recover } from '@ottla/broker/recovery'
-import {
-  createTopics,
-  describeTopics,
-  incrementalAlterConfigs,
-  listTaskFailures,
-  updateFeatures,
-} from '@ottla/client/admin'
+import { createTopics, describeTopics, incrementalAlterConfigs, listTaskFailures } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { StoreView } from '@ottla/metadata/memory'
@@ -113,31 +107,6 @@ test('after a restore of all disks and the store, a forced recovery lets a runni
   assert.equal((await recover({ force: true }))!.source, null)
   await put('a')
   assert.deepEqual(await read(), ['a'])
-})
-
-test('the history begins with the commit that raises the feature level', async () => {
-  const { cluster, client, recover, stopAll } = await fixture({ version: 4 })
-  await assert.rejects(recover(), /below level 5/)
-  for (const id of cluster.ids) {
-    await cluster.stopBroker(id)
-    cluster.install(id, 'current')
-    await cluster.startBroker(id)
-  }
-  await cluster.time.run(5_000)
-  assert.deepEqual(
-    cluster
-      .disk(1)
-      .list('/data')
-      .filter(({ name }) => name.includes('metadata')),
-    [],
-  )
-  const restore = cluster.snapshotMetadata()
-  await cluster.time.until(updateFeatures(client, [{ name: 'ottla.metadata', level: 5 }]))
-  await cluster.time.run(100)
-  restore()
-  assert.equal((await recover())!.timeline, 1)
-  assert.equal(cluster.image.features.levels.get('ottla.metadata'), 5)
-  await stopAll()
 })
 
 test('a controller whose disk hangs resigns, so that the other brokers can change the metadata', async () => {

@@ -221,7 +221,6 @@ async function recover(
       wasInterrupted: names !== namesLeft,
       indexIntervalBytes: settings.indexIntervalBytes,
       retainsEarlierEpochs: settings.retainsEarlierEpochs,
-      hasChecksums: settings.hasChecksums,
     },
     { producers, leaderEpochs, snapshots },
   )

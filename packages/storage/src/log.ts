@@ -393,7 +393,7 @@ export class Log {
     }
     const { active } = this.#segments
     const bytes = batchSize(chunk.buffer, from)
-    if (this.#settings.hasChecksums) active.addChecksum(chunk.buffer, from, active.bytes - bytes)
+    active.addChecksum(chunk.buffer, from, active.bytes - bytes)
     active.markChecked(active.bytes - bytes, active.bytes)
     chunk.publish(baseOffset, bytes)
     this.#writer.appended(active, chunk, from)

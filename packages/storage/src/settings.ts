@@ -35,10 +35,6 @@ export interface LogSettings {
    * records are.
    */
   readonly agesByAppend: boolean
-  /**
-   * Whether new batches get header checksums (segment/header-checksums.ts), which earlier versions would not maintain.
-   */
-  readonly hasChecksums: boolean
 }
 
 /** Kafka's defaults. */
@@ -55,5 +51,4 @@ export const DEFAULT_LOG_SETTINGS: LogSettings = {
   retainsEarlierEpochs: false,
   writeCaching: false,
   agesByAppend: false,
-  hasChecksums: true,
 }

@@ -5,7 +5,7 @@
  *
  * - `two`: starts with two brokers on each host. A host loses power, all are restarted in turn, and each grows to three
  *   brokers.
- * - `release`: starts with 0.3.0, the last release that had only one broker on a host. All are upgraded in turn, and
+ * - `release`: starts with the last release, and one broker on each host. All are upgraded in turn, and
  *   grow to two brokers. A host is replaced, and another goes back to one broker.
  * - `rollback`: starts with the last release. All hosts are upgraded in turn, rolled back, and upgraded again.
  */
@@ -210,7 +210,7 @@ const SCENARIOS: { readonly [name: string]: (cluster: GuideCluster) => Promise<v
   },
 
   async release(cluster) {
-    const { name, commit } = releases().find((release) => release.name === '0.3.0')!
+    const { name, commit } = releases().at(-1)!
     await cluster.start(await installationOf(commit), 1)
     await install(cluster, CURRENT, { name: `all hosts are upgraded from ${name} in turn` })
     await grow(cluster, 2)

@@ -24,9 +24,10 @@ const PARTITIONS = Array.from({ length: 50 }, (_, partition) => partition)
 const FIRST_FORMAT_WITH_TRANSACTIONS = 2
 const FIRST_FORMAT_WITH_QUEUE_TOPICS = 4
 const FIRST_FORMAT_WITH_TABLES_AND_AUDIT = 6
+const FIRST_FORMAT_WITHOUT_MIGRATION = 6
 
 /** A standalone broker of a release, with the topic `t`. */
-async function startStandalone({ commit }: Release, args: readonly string[] = []) {
+async function startStandalone({ commit, format }: Release, args: readonly string[] = []) {
   await using stack = new AsyncDisposableStack()
   const dataDir = stack.use(new TempDirectory('upgrade-after-crash')).of('data')
   const power = await Power.on(dataDir)
@@ -46,10 +47,17 @@ async function startStandalone({ commit }: Release, args: readonly string[] = []
     { name: 't', partitions: PARTITIONS.length, configs: { 'retention.ms': '123456789' } },
   ])
   assert.equal(created?.error, null)
-  /** Kills the broker, discards what it has not fsynced, and starts this version at the same address. */
+  /**
+   * Kills the broker, discards what it has not fsynced, and starts this version at the same address. If that has to
+   * migrate the cluster, its first process is killed as soon as it has raised the level.
+   */
   const losePowerAndUpgrade = async (): Promise<void> => {
     await old.kill()
     power.fail()
+    if (format < FIRST_FORMAT_WITHOUT_MIGRATION) {
+      await using interrupted = BrokerProcess.launch({ dataDir, listen: old.bootstrap, args })
+      await interrupted.untilPrinted(/metadata-store\.level-raised/)
+    }
     brokers.use(await BrokerProcess.start({ dataDir, listen: old.bootstrap, args }))
   }
   return Object.assign(stack.move(), { bootstrap: old.bootstrap, kafka, admin, losePowerAndUpgrade })
@@ -216,8 +224,6 @@ for (const release of IS_NIGHTLY ? all.filter((release) => !inEveryRun.includes(
   }
 }
 
-for (const release of IS_NIGHTLY ? all.slice(0, -1) : all.slice(-1)) {
-  test(`three brokers of ${release.name} lose nothing when each is killed under load and upgraded`, forCluster, () =>
-    keepsReplicatedRecords(release),
-  )
-}
+test('three brokers of the last release lose nothing when each is killed under load and upgraded', forCluster, () =>
+  keepsReplicatedRecords(all.at(-1)!),
+)

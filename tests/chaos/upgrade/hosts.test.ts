@@ -1,10 +1,9 @@
 /**
- * Upgrades three hosts of each release under load, rolls one back, and upgrades it again: on PostgreSQL, and with
- * several brokers on each host. Each host is a loopback address. The releases before the last are in the nightly tier.
+ * Upgrades three hosts of the last release under load, rolls one back, and upgrades it again: on PostgreSQL, and with
+ * several brokers on each host. Each host is a loopback address.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
@@ -19,8 +18,6 @@ import { commandOf, type Release, releases } from '../../support/releases.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { Load } from '../etcd/load.ts'
 
-/** The first format with PostgreSQL and `brokers.per.host`. */
-const FIRST_FORMAT = 5
 const HOSTS = [1, 2, 3]
 /** The number of records that each topic must acknowledge between two steps. */
 const RECORDS = 20
@@ -110,15 +107,11 @@ const LAYOUTS: readonly Layout[] = [
   { store: 'etcd', brokersPerHost: 2 },
 ]
 
-const all = releases().filter(({ format }) => format >= FIRST_FORMAT)
+const release = releases().at(-1)!
 
-for (const release of IS_NIGHTLY ? all.slice(0, -1) : all.slice(-1)) {
-  for (const layout of LAYOUTS) {
-    const hosts = `hosts of ${release.name} on ${layout.store} with brokers.per.host=${layout.brokersPerHost}`
-    test(`${hosts} lose nothing in an upgrade and a rollback`, NEEDS[layout.store], () =>
-      upgradesHosts(release, layout),
-    )
-  }
-  test(`--brokers 2 of ${release.name} loses nothing when it is killed, upgraded and rolled back`, () =>
-    upgradesLocalCluster(release))
+for (const layout of LAYOUTS) {
+  const hosts = `hosts of ${release.name} on ${layout.store} with brokers.per.host=${layout.brokersPerHost}`
+  test(`${hosts} lose nothing in an upgrade and a rollback`, NEEDS[layout.store], () => upgradesHosts(release, layout))
 }
+test(`--brokers 2 of ${release.name} loses nothing when it is killed, upgraded and rolled back`, () =>
+  upgradesLocalCluster(release))

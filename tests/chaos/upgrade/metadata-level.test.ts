@@ -1,55 +1,110 @@
-/**
- * Three brokers of a release are upgraded under load, rolled back, and upgraded again. If the release has a lower
- * metadata level, that level is then raised, and a broker of the release must fail to start.
- */
+/** Migrates clusters that releases have stored at the earlier levels of `ottla.metadata`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
-import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'
+import { openClient } from '@ottla/client'
+import { createAcls, createTopics, deleteAcls, listAcls } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { METADATA_LEVEL_MIN } from '@ottla/metadata'
+import { untilIsr } from '../../support/broker-cluster.ts'
+import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs } from '../../support/debian.ts'
 import { assertAtLeast } from '../../support/least-work.ts'
 import { OTTLA } from '../../support/processes.ts'
 import { commandOf, releases } from '../../support/releases.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
 import { UpgradeFixture } from './upgrade-fixture.ts'
 
-const HIGHEST = SUPPORTED_FEATURES.find(({ name }) => name === METADATA_FEATURE)!.maxVersion
-const WITH_LOWER_LEVEL = '0.4.0'
+const FIRST_FORMAT_WITH_WRITE_CACHING = 3
+const forCluster = await needs('etcd-server', 'python3-confluent-kafka')
+const older = releases().filter(({ format }) => format < METADATA_LEVEL_MIN)
+const lastOlder = await commandOf(older.at(-1)!.commit)
 
-async function raiseLevel(mixed: UpgradeFixture): Promise<void> {
-  for (const id of await mixed.inOrder()) {
-    assert.equal((await mixed.raise(HIGHEST))?.error, 'INVALID_UPDATE_VERSION')
-    await mixed.become(id)
-  }
-  assert.equal(await mixed.raise(HIGHEST), null)
-  assert.equal(await mixed.level(), HIGHEST)
-  await mixed.administrate()
-}
-
-async function assertStartFails(mixed: UpgradeFixture, ottla: string): Promise<void> {
-  const [id] = await mixed.inOrder()
-  await mixed.cluster.broker(id!).stop()
-  await assert.rejects(mixed.cluster.restart(id!, { ottla }), { errors: /ottla\.metadata/ })
-  await mixed.cluster.restart(id!, { ottla: OTTLA })
-}
-
-const { name, commit } = IS_NIGHTLY ? releases().at(-1)! : releases().find(({ name }) => name === WITH_LOWER_LEVEL)!
-
-test(`a cluster of ${name} can be rolled back until its metadata level is raised`, {
-  ...(await needs('etcd-server', 'python3-confluent-kafka')),
-}, async () => {
-  const old = await commandOf(commit)
-  await using mixed = await UpgradeFixture.start(old)
+async function withCluster(ottla: string, act: (mixed: UpgradeFixture) => Promise<void>): Promise<void> {
+  await using mixed = await UpgradeFixture.start(ottla)
   try {
-    const before = await mixed.level()
-    for (const ottla of [OTTLA, old]) for (const id of await mixed.inOrder()) await mixed.become(id, { ottla })
-    assert.equal(await mixed.level(), before)
-    if (name === WITH_LOWER_LEVEL || before !== HIGHEST) {
-      await raiseLevel(mixed)
-      await assertStartFails(mixed, old)
-    }
+    await mixed.load.more(20)
+    await act(mixed)
+    await mixed.load.more(20)
     const count = await mixed.finish()
-    assertAtLeast(100, { 'acknowledged records of librdkafka': count - mixed.load.acknowledged.length })
+    assertAtLeast(1, { 'acknowledged records of librdkafka': count - mixed.load.acknowledged.length })
   } catch (error) {
     throw new Error(`The brokers' logs are\n${mixed.cluster.logs}`, { cause: error })
   }
+}
+
+for (const { name, commit, format } of IS_NIGHTLY ? older.slice(0, -2) : older.slice(-2)) {
+  test(
+    `three brokers of ${name} lose nothing if all are killed under load, and again in the migration`,
+    forCluster,
+    async () =>
+      withCluster(await commandOf(commit), async (mixed) => {
+        const { cluster, client } = mixed
+        const configs = format < FIRST_FORMAT_WITH_WRITE_CACHING ? {} : { 'write.caching': 'true' }
+        const quiet = [[1, 2, 3], [2]].map((replicas) => ({
+          name: `on-${replicas.length}`,
+          assignments: [replicas],
+          configs,
+        }))
+        await createTopics(client, quiet)
+        await using producer = new Producer(client)
+        for (const { name } of quiet) await producer.send(name, { value: 'before' })
+        await Promise.all(cluster.ids.map((id) => cluster.broker(id).kill()))
+        const first = cluster.relaunch(1)
+        await first.untilPrinted(/metadata-store\.level-raised/)
+        await first.kill()
+        await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
+        assert.equal(await mixed.level(), METADATA_LEVEL_MIN)
+        for (const { name, assignments } of quiet) {
+          await untilIsr(client, name, assignments[0]!)
+          await producer.send(name, { value: 'after' })
+          assert.deepEqual(await readValues(client, name), ['before', 'after'])
+        }
+        await mixed.administrate()
+      }),
+  )
+}
+
+test('an older cluster can roll only to the last release, and from there to this version and back', forCluster, () =>
+  withCluster(lastOlder, async (mixed) => {
+    const { cluster } = mixed
+    const [before, last] = [await mixed.level(), await commandOf(releases().at(-1)!.commit)]
+    const ids = await mixed.inOrder()
+    await cluster.broker(ids[0]!).stop()
+    await assert.rejects(cluster.restart(ids[0]!), { errors: /a release before 0\.5\.0 still runs on brokers/ })
+    await cluster.restart(ids[0]!, { ottla: lastOlder })
+    for (const id of ids) await mixed.become(id, { ottla: last })
+    assert.equal(await mixed.level(), before)
+    const [follower] = await mixed.inOrder()
+    for (const ottla of [OTTLA, last]) await mixed.become(follower!, { ottla })
+    assert.equal(await mixed.level(), METADATA_LEVEL_MIN)
+    for (const id of await mixed.inOrder()) await mixed.become(id)
+  }),
+)
+
+test('the ACL of a group prevents the migration, until it is removed with the release that has stored it', async () => {
+  using directory = new TempDirectory('upgrade-groups')
+  const settings = directory.write('server.properties', [
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users=User:ANONYMOUS',
+  ])
+  const options = { dataDir: directory.of('data'), args: [settings] }
+  const on = async (ottla: string, act: (client: Awaited<ReturnType<typeof openClient>>) => Promise<unknown>) => {
+    await using broker = await BrokerProcess.start({ ...options, ottla })
+    await using client = await openClient({ bootstrap: broker.bootstrap })
+    await act(client)
+  }
+  const rule = {
+    permission: 'allow',
+    host: '*',
+    operation: 'read',
+    resourceType: 'topic',
+    patternType: 'literal',
+  } as const
+  const acls = ['Group:staff', 'User:anna'].map((principal) => ({ ...rule, resourceName: 'pay', principal }))
+  await on(lastOlder, (client) => createAcls(client, acls))
+  await assert.rejects(BrokerProcess.start(options), { errors: /would take effect: Group:staff in ACLs/ })
+  await on(lastOlder, (client) => deleteAcls(client, [{ principal: 'Group:staff' }]))
+  await on(OTTLA, async (client) => assert.deepEqual(await listAcls(client), [acls[1]]))
 })

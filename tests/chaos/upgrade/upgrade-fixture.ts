@@ -11,11 +11,9 @@ import {
   describeConfigs,
   describeTopics,
   incrementalAlterConfigs,
-  updateFeatures,
 } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { METADATA_FEATURE } from '@ottla/metadata'
-import type { ProtocolError } from '@ottla/protocol'
 import { BrokerCluster, untilIsr } from '../../support/broker-cluster.ts'
 import { reservePorts } from '../../support/ports.ts'
 import { OTTLA } from '../../support/processes.ts'
@@ -118,16 +116,6 @@ export class UpgradeFixture implements AsyncDisposable {
       assert.equal(config?.entries.find((entry) => entry.name === 'retention.ms')?.value, '1000')
       const [deleted] = await deleteTopics(client, [name])
       assert.equal(deleted?.error, null)
-    }
-  }
-
-  /** Raises the metadata level. Returns the error, or null on success. */
-  async raise(level: number): Promise<ProtocolError | null> {
-    try {
-      await updateFeatures(this.client, [{ name: METADATA_FEATURE, level }])
-      return null
-    } catch (error) {
-      return error as ProtocolError
     }
   }
 

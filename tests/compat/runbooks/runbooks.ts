@@ -76,5 +76,4 @@ async function upgrading(page: ManualPage): Promise<void> {
   await old.stop()
   await using _upgraded = await startBroker(page)
   await page.run('cluster features')
-  await page.run('cluster features')
 }

@@ -47,10 +47,9 @@ const upgrade: Upgrade = JSON.parse(upgradeText)
 const read = (path: string): string => readFileSync(upgrade.mounts + path, 'utf8')
 const filesIn = (path: string): string[] => readdirSync(upgrade.mounts + path).filter((name) => !name.startsWith('.'))
 
-function run([command, ...args]: readonly string[], variables = {}) {
+function run([command, ...args]: readonly string[]) {
   const limits = { timeout: COMMAND_MS_MAX, maxBuffer: OUTPUT_BYTES_MAX, killSignal: 'SIGKILL' } as const
-  const env = { ...process.env, ...variables }
-  const { status, signal, stdout, stderr, error } = spawnSync(command!, args, { ...limits, env, encoding: 'utf8' })
+  const { status, signal, stdout, stderr, error } = spawnSync(command!, args, { ...limits, encoding: 'utf8' })
   return { isDone: status === 0, output: stdout ?? '', errors: error?.message ?? signal ?? stderr.trim() }
 }
 
@@ -90,11 +89,8 @@ function mayAffectOnlyThisPod(reason: string): boolean {
 
 function settingsProblem(): string | null {
   writeSubstitutes()
-  // The images up to 0.6.0 lack --check. They reject a malformed user after they have validated the settings, and before they open anything.
-  const canCheck = run(['ottla', 'start', '--help']).output.includes('--check')
-  const { isDone, errors } = canCheck ? run([startScript, '--check']) : run([startScript], { OTTLA_ADD_SCRAM: '-' })
-  const isValid = canCheck ? isDone : errors.includes('Cannot add a SCRAM user')
-  if (isValid) return null
+  const { isDone, errors } = run([startScript, '--check'])
+  if (isDone) return null
   const reasons = errors.slice(Math.max(0, errors.search(/^ottla: /m))).split('\n')
   if (!reasons.every(mayAffectOnlyThisPod)) return `The brokers would not start with these settings:\n${errors}`
   console.error(`Cannot check the settings without a file or variable that only the brokers may have:\n${errors}`)

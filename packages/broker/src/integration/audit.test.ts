@@ -17,8 +17,6 @@ import {
   listTopics,
 } from '@ottla/client/admin'
 import { BROKER_KEYS, LINK_RESOURCE_KEYS } from '@ottla/config'
-import { SUPPORTED_FEATURES } from '@ottla/metadata'
-import { StoreView } from '@ottla/metadata/memory'
 import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -31,7 +29,6 @@ import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { waitUntil } from '../../../../tests/support/wait-until.ts'
 import { HIDDEN, shownValue } from '../audit/controller-changes.ts'
 import { DISTINCT_MAX } from '../audit/tally.ts'
-import { Broker } from '../broker.ts'
 import { encodeCall, type ForwardedCall } from '../cluster/commands/forwarded-call.ts'
 import { AUDIT_LOG, lineOf, untilAudited } from '../testing/audit-events.ts'
 import { ADMINISTRATIVE, AuditedCluster, administer, SECRET, SECURED, saslOf } from '../testing/audited-apis.ts'
@@ -382,19 +379,6 @@ test('the retention follows the setting of the brokers, and the topic can be del
   assert.equal((await deleteTopics(client, ['trail']))[0]!.error?.error, 'POLICY_VIOLATION')
   for (const id of [2, 3]) await cluster.start(id, {})
   assert.equal((await deleteTopics(client, ['trail']))[0]!.error, null)
-})
-
-test('a broker with audit.enable starts only in a cluster that excludes earlier releases', async () => {
-  await using cluster = new AuditedCluster()
-  const features = SUPPORTED_FEATURES.map((one) => (one.name === 'ottla.metadata' ? { ...one, initialLevel: 5 } : one))
-  const ports = { openStore: async () => new StoreView(cluster.store), features }
-  const old = cluster.use(await Broker.start({ storage: 'memory', port: 0, ports }))
-  await assert.rejects(cluster.start(2, OPEN), /Cannot start with audit.enable=true.*--set ottla.metadata=6/)
-  const { api } = (await loadedApis()).find((one) => one.api.name === 'UpdateFeatures')!
-  await (await cluster.connect(old)).request(api, {
-    featureUpdates: [{ feature: 'ottla.metadata', maxVersionLevel: 6 }],
-  })
-  await untilAudited(await cluster.client(await cluster.start(2, OPEN)), 'Start Success')
 })
 
 test('without audit.enable, there is no topic', async () => {

@@ -18,7 +18,7 @@ import {
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { ConfigError } from '@ottla/config'
-import { imageOf, METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'
+import { imageOf } from '@ottla/metadata'
 import { MemoryStore, StoreView } from '@ottla/metadata/memory'
 import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
@@ -625,16 +625,4 @@ test('a listener whose port is taken after the validation is reported, and opens
   assert.match(await alter(client, 1, more), /stored, but not in effect.*The address is in use/)
   assert.equal(await alter(client, 1, more), '')
   assert.equal(await isAdmitted({ bootstrap: `127.0.0.1:${cluster.portOf(1, 'A')}` }), true)
-})
-
-test('dynamic listener settings need level 6 of ottla.metadata', async () => {
-  const features = SUPPORTED_FEATURES.map((one) => (one.name === METADATA_FEATURE ? { ...one, initialLevel: 5 } : one))
-  await using cluster = await Cluster.start(1, MUTUAL_TLS, { features })
-  await using client = await cluster.connect(as(oldKey))
-  const rows = [
-    { [TRUST_STORE]: '/tls/both.pem' },
-    { 'listener.name.ssl.ssl.keystore.type': 'JKS' },
-    { listeners: 'PLAINTEXT://:9092' },
-  ]
-  for (const changes of rows) assert.match(await alter(client, 1, changes), /--set ottla\.metadata=6/)
 })

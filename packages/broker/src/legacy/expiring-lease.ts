@@ -1,7 +1,7 @@
 /**
- * Decides who owns a bucket whose owner object has no position, as below level 5 of `ottla.metadata`. The object is
- * then a lease: a process must be listed by a member, or wait until the object expires. See
- * ../partition/remote/bucket-ownership.ts.
+ * Decides who owns a bucket whose owner object has no position, as a cluster below level 5 of `ottla.metadata` has
+ * stored it. The object is then a lease: a process must be listed by a member, or wait until the object expires, so that
+ * an upgraded clone cannot take the bucket from its running original. See ../partition/remote/bucket-ownership.ts.
  */
 import type { StoredOwner } from '@ottla/storage/remote'
 

@@ -1,6 +1,4 @@
 /** Wires the audit trail of a broker. This file is loaded only with `audit.enable`. */
-import { ConfigError } from '@ottla/config'
-import { levelToRaise, type MetadataImage, SECURITY_LEVEL } from '@ottla/metadata'
 import { AuditTrail, type AuditTrailOptions } from '../audit/audit-trail.ts'
 import { TopicWriter, type TopicWriterParts } from '../audit/topic-writer.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
@@ -16,11 +14,9 @@ export class BrokerAudit implements AsyncDisposable {
   readonly requests: AuditedRequests
   /** Undefined without `audit.access.topics`. */
   readonly access: AuditedAccess | undefined
-  readonly #image: () => MetadataImage
   readonly #lines: AsyncDisposable
 
   constructor(options: Options) {
-    this.#image = options.image
     this.#lines = options.lines
     this.trail = new AuditTrail({ ...options, write: (batch) => writer.write(batch) })
     this.requests = new AuditedRequests({ ...options, trail: this.trail })
@@ -37,23 +33,6 @@ export class BrokerAudit implements AsyncDisposable {
       ...options,
       controller: this.requests.controller(options.controller, null),
     })
-  }
-
-  /** Throws ConfigError if brokers that would let clients write the audit topic can still join the cluster. */
-  checkLevel(): void {
-    const { clusterId, features } = this.#image()
-    const level = clusterId === '' ? null : levelToRaise(features, SECURITY_LEVEL)
-    if (level === null) return
-    const advice = `Upgrade all brokers without it, then run: ottla cluster features --set ${level}`
-    throw new ConfigError([
-      `Cannot start with audit.enable=true: it requires a higher feature level in this cluster. ${advice}`,
-    ])
-  }
-
-  async start(): Promise<void> {
-    // Another broker may have created the cluster since the first check.
-    this.checkLevel()
-    await this.trail.start()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -181,7 +181,7 @@ const REJECTED: [rule: string, Given, message: RegExp][] = [
   ],
   ['a broker with the wrong id on a lost store', { own: copyAfter('a'), nodeId: 7 }, /belongs to node 2/],
   ['a candidate of an abandoned history', between('a x', 'a b r1'), /"\/new".* has given up/],
-  ['a standalone broker below level 5', { embedded: documentsAfter('') }, /ottla.metadata=5/],
+  ['a standalone broker below level 5', { embedded: documentsAfter('') }, /once without metadata.store/],
   ['a broker that has left etcd', { ...between('a a', 'a'), isExternal: false }, /"\/new" without etcd/],
 ]
 

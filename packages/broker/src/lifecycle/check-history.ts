@@ -131,7 +131,7 @@ async function standaloneCopy(paths: readonly string[], { ports, external }: Che
   if (copy === null || copy.clusterId === '') return null
   if (positionOf(copy.history) !== null) return copy
   throw new LogDirectoryError(
-    `Cannot move the metadata in "${directory}" to ${productOf(external)}: start the broker without metadata.store, and run "ottla cluster features --set ottla.metadata=5" first`,
+    `Cannot move the metadata in "${directory}" to ${productOf(external)}: an earlier release has stored it. Start the broker once without metadata.store first`,
   )
 }
 

@@ -51,11 +51,3 @@ test('a security settings mismatch with another broker is logged when it appears
     { brokers: '2', settings },
   ])
 })
-
-test('for brokers of an earlier version, the security settings check compares only whether an authorizer is set', () => {
-  const own = { ...users('User:a'), controlsAccess: true }
-  assert.deepEqual(loggedAfter(imageOf([own, { controlsAccess: true }])), [])
-  assert.deepEqual(loggedAfter(imageOf([own, {}])), [
-    { brokers: '2', settings: 'authorizer.class.name is set only on this broker' },
-  ])
-})

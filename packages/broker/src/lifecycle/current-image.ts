@@ -6,7 +6,6 @@ import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '@ottla/config'
 import { aliveBrokers, checkFinalized, emptyImage, type MetadataImage, type SupportedFeature } from '@ottla/metadata'
-import { authorizerDifference } from '../legacy/unpublished-security.ts'
 
 /** The maximum length of a logged setting value. A value can be long, for example a list of hundreds of super users. */
 const DIFFERENCES_SHOWN_MAX = 100
@@ -27,7 +26,7 @@ export interface CurrentImageOptions {
 export class CurrentImage {
   readonly #options: CurrentImageOptions
   /** The static settings. */
-  #written: BrokerConfig
+  readonly #written: BrokerConfig
   readonly #securityMismatchLog: SecurityMismatchLog
   #image: MetadataImage = emptyImage
   #config: BrokerConfig
@@ -48,12 +47,6 @@ export class CurrentImage {
 
   get config(): BrokerConfig {
     return this.#config
-  }
-
-  /** Replaces the default value of a setting. The components receive the new settings with the next image. */
-  setDefault(name: string, value: string): void {
-    this.#written = this.#written.withDefault(name, value)
-    this.#config = this.#written.withDynamic(this.#overrides)
   }
 
   /**
@@ -158,7 +151,7 @@ export class SecurityMismatchLog {
 
 function difference(image: MetadataImage, here: number, there: number): string {
   const [own, other] = [here, there].map((id) => image.supports.get(id)?.protection)
-  if (own === undefined || other === undefined) return authorizerDifference(image, here, there)
+  if (own === undefined || other === undefined) return ''
   const names = [...new Set([...own.keys(), ...other.keys()])].filter((name) => own.get(name) !== other.get(name))
   return names
     .map((name) => `${name}: ${shown(own.get(name))} on this broker, ${shown(other.get(name))} on the other broker`)

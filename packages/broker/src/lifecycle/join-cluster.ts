@@ -6,7 +6,7 @@
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { BROKER_KEYS, type BrokerConfig, items, KERBEROS_RULES } from '@ottla/config'
-import { type BrokerRegistration, endpointOf, newUuid, supportsJournal } from '@ottla/metadata'
+import { type BrokerRegistration, endpointOf, newUuid } from '@ottla/metadata'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { publishedAuditSettings } from '../cluster/controller/audit-topic.ts'
@@ -15,6 +15,7 @@ import { returnedLogs } from '../cluster/controller/displaced-logs.ts'
 import { DataGenerations } from '../cluster/membership/data-generations.ts'
 import { OfflineReplicas } from '../cluster/membership/offline-replicas.ts'
 import { Registration } from '../cluster/membership/registration.ts'
+import { levelToRaiseTo } from '../legacy/metadata-levels.ts'
 import { DiskWatch } from '../partition/health/disk-watch.ts'
 import { hostedTieredTopic } from '../partition/remote/hosted-tiered-topic.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
@@ -46,6 +47,7 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
   const returned = returnedLogs(image(), broker).length
   const missing = missingDirectories(image(), broker)
   partitions.missing.are(missing)
+  const raisedTo = levelToRaiseTo(image(), ports.features)
   // Brokers that start together each propose a cluster id, and one of them wins.
   let proposedId = ''
   const registration = await Registration.register({
@@ -72,6 +74,11 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
       ),
   })
   afterClients.use(registration)
+  if (raisedTo !== null)
+    logger.info('Raised the level of ottla.metadata. Releases before 0.5.0 can no longer start in this cluster', {
+      event: 'metadata-store.level-raised',
+      featureLevel: raisedTo,
+    })
   parts.listeners.advertise = () =>
     registration.advertise(() => ({ listeners: advertisedListeners(parts), protection: protectionOf(config()) }))
   // The listeners may have changed while the broker was waiting to register.
@@ -179,8 +186,6 @@ export async function openLogs({
   const { clusterId } = current.image
   const { epoch: brokerEpoch } = session
   for (const directory of directories) directory.identify({ clusterId, nodeId: brokerId })
-  // If the feature level is raised later, this default changes at the next startup.
-  current.setDefault('log.journal', `${supportsJournal(current.image.features)}`)
   // The switch of sendfile covers these calls too, because all need a child process under a system call filter.
   const usesFfi = current.config.boolean('socket.sendfile.enable')
   const writeback = usesFfi ? afterLogs.use(ports.openWriteback?.()) : undefined

@@ -24,6 +24,7 @@ import { doubtedSessions } from '../cluster/controller/doubted-sessions.ts'
 import { tokenLimits } from '../cluster/controller/token-plans.ts'
 import type { Registration } from '../cluster/membership/registration.ts'
 import type { Expiry } from '../conditions/certificate-watch.ts'
+import { checkGrantsNothing } from '../legacy/metadata-levels.ts'
 import type { AdminServer } from '../metrics/server.ts'
 import { ACL_PREFIX, unenforcedAcls } from '../security/unenforced-acls.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
@@ -100,19 +101,20 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   if (storage.held !== null) {
     const { advertiseOnHold, assembleOnHold } = await import('./on-hold.ts')
     const parts = await assembleOnHold(storage, { held: storage.held, ports, lifetime })
+    checkGrantsNothing(parts.image(), storage.config)
     const serving = await bind(parts, options, run)
     await lifetime.step(advertiseOnHold(parts))
     parts.listeners.serve()
     return serving
   }
   const parts = await assemble(storage, { ports, lifetime, services: options.services })
+  checkGrantsNothing(parts.image(), storage.config)
   if (storage.copy !== null) storage.copy.onStalled = () => parts.controller.resign()
   if (users.length > 0)
     await lifetime.step(addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher }))
   if (ports.schedulerStats !== undefined && storage.store.isShared)
     await lifetime.step(parts.requests.preload(RESTART_APIS))
   const serving = await bind(parts, options, run)
-  parts.audit?.checkLevel()
   const doubted = doubtedSessions(parts.image(), { id: parts.brokerId, machine: ports.bootId() })
   const registration = await lifetime.step(register(parts, options))
   if (parts.remoteStorage !== null) await lifetime.step(parts.remoteStorage.start())
@@ -127,7 +129,7 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   // hold leaves no broker to take over.
   lifetime.parts.defer(() => (lifetime.isRestarting ? undefined : leave(parts, registration)))
   if (parts.audit !== null) {
-    await lifetime.step(parts.audit.start())
+    await lifetime.step(parts.audit.trail.start())
     lifetime.parts.defer(() => parts.audit!.trail.announceStop())
   }
   if (options.initialTopics !== undefined) {

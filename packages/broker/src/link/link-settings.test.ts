@@ -60,7 +60,7 @@ test('own.groups accepts any URL-encoded group id, and changing the setting does
   assert.equal(isChanged(values, new Map([['topics', 'bills']])), true)
 })
 
-test('a link with Kerberos needs a keytab, and the service name that carries its feature level', () => {
+test('a link with Kerberos needs a keytab, and a service name', () => {
   const values = new Map([
     ['bootstrap.servers', 'old:9092'],
     ['security.protocol', 'SASL_PLAINTEXT'],

@@ -296,8 +296,8 @@ export class Partitions implements AsyncDisposable {
    */
   publish(image: MetadataImage, config: BrokerConfig): void {
     const before = this.#image
-    const settings = new TopicSettings(config, image.features)
-    const settingsChanged = this.#config !== config || settings.hasChecksums !== this.#topicSettings?.hasChecksums
+    const settings = new TopicSettings(config)
+    const settingsChanged = this.#config !== config
     if (before === null) {
       this.#directories.scan()
       for (const error of this.directories.flatMap(({ checkpoints }) => checkpoints.damages)) {

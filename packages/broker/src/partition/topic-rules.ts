@@ -1,6 +1,6 @@
 /** Translates a topic's effective configuration into the rules for its partitions and logs. Performs no I/O. */
 import { type BrokerConfig, isDiskless, TopicConfig, validatesChecksumOnly } from '@ottla/config'
-import { hasHistory, type MetadataImage, type TopicImage } from '@ottla/metadata'
+import type { TopicImage } from '@ottla/metadata'
 import type { Codec } from '@ottla/protocol/records'
 import type { LogSettings, RetentionRules } from '@ottla/storage'
 import type { LeaderRules } from './leader/leader-appends.ts'
@@ -122,11 +122,7 @@ function remoteRules(config: TopicConfig): RemoteRules {
  * Returns the settings of one log. `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that
  * applies to this log. The fraction stays the same when settings change.
  */
-export function logSettings(
-  broker: BrokerConfig,
-  topic: SettingsOf,
-  segmentJitter: number,
-): Omit<LogSettings, 'hasChecksums'> {
+export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitter: number): LogSettings {
   const config = new TopicConfig(broker, topic.configs, topic.defaults)
   return {
     segmentBytes: config.segmentBytes,
@@ -172,13 +168,10 @@ interface Settings {
 /** Computes and caches the partition and log settings of each topic under the broker's configuration. */
 export class TopicSettings {
   readonly #config: BrokerConfig
-  /** See `LogSettings`. */
-  readonly hasChecksums: boolean
   /** The cached settings by topic image. A topic gets a new image when its own settings change. */
   readonly #settings = new WeakMap<TopicImage, Settings>()
 
-  constructor(config: BrokerConfig, features: MetadataImage['features']) {
-    this.hasChecksums = hasHistory(features)
+  constructor(config: BrokerConfig) {
     this.#config = config
   }
 
@@ -189,11 +182,7 @@ export class TopicSettings {
   /** Returns the settings of one log. If the topic has no segment jitter, all its logs share the same result. */
   log(topic: TopicImage, segmentJitter: number): LogSettings {
     const { log } = this.#of(topic)
-    return log.segmentJitterMs === 0 ? log : this.#logSettings(topic, segmentJitter)
-  }
-
-  #logSettings(topic: TopicImage, segmentJitter: number): LogSettings {
-    return { ...logSettings(this.#config, topic, segmentJitter), hasChecksums: this.hasChecksums }
+    return log.segmentJitterMs === 0 ? log : logSettings(this.#config, topic, segmentJitter)
   }
 
   #of(topic: TopicImage): Settings {
@@ -201,7 +190,7 @@ export class TopicSettings {
     if (known !== undefined) return known
     const settings = {
       rules: partitionRules(this.#config, topic),
-      log: this.#logSettings(topic, WHOLE_JITTER),
+      log: logSettings(this.#config, topic, WHOLE_JITTER),
     }
     this.#settings.set(topic, settings)
     return settings

@@ -1,5 +1,5 @@
 /**
- * Two connections keep their caches while ACLs, the feature level and their own identities change. Each decision must
+ * Two connections keep their caches while ACLs and their own identities change. Each decision must
  * be that of a full scan.
  */
 import assert from 'node:assert/strict'
@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { eachWalk } from '@ottla/base/testing/walk.ts'
-import { emptyImage, METADATA_FEATURE } from '@ottla/metadata'
 import type { Acl } from '@ottla/protocol'
 import { AclAuthorizer } from './acl-authorizer.ts'
 import { AuthorizationCache } from './authorization-cache.ts'
@@ -38,10 +37,9 @@ test('no connection keeps a permission that it has lost, or lacks one that it ha
       last: ACTIONS[0]!,
     }))
     let acls = new Map<string, Acl>()
-    let level = 6
 
     function isAllowed(client: Requester, { type, name, operation }: Action): boolean {
-      const groups = level < 6 ? NO_GROUPS : client.groups
+      const { groups } = client
       const ofResource = [...acls.values()].filter(
         ({ resourceType, patternType, resourceName }) =>
           resourceType === type &&
@@ -76,12 +74,11 @@ test('no connection keeps a permission that it has lost, or lacks one that it ha
           },
         ],
         'ACLs are deleted': () => (acls = new Map([...acls].filter(([id]) => !walk.oneIn(4, id)))),
-        'the feature level changes': () => (level = walk.pick([5, 6, 6])),
         'a connection authenticates as': () => (walk.pick(connections).principal = walk.pick(USERS)),
         'a new token has other groups': [2, () => (walk.pick(connections).groups = walk.pick(GROUPS))],
       },
       () => {
-        authorizer.publish({ acls, features: { ...emptyImage.features, levels: new Map([[METADATA_FEATURE, level]]) } })
+        authorizer.publish({ acls })
         for (const client of connections) {
           // The last action comes first, because its result is the one that the cache is sure to have.
           for (const action of [client.last, ...ACTIONS.filter(() => walk.random.below(2) === 0)]) {

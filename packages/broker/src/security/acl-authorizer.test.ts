@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { loadConfig } from '@ottla/config'
-import { emptyImage, METADATA_FEATURE } from '@ottla/metadata'
 import type { Acl } from '@ottla/protocol'
 import { AclAuthorizer } from './acl-authorizer.ts'
 import { type Groups, NO_GROUPS, operationBit } from './authorizer.ts'
@@ -17,8 +16,8 @@ const ACL: Acl = {
   permission: 'deny',
 }
 
-function imageOf(acls: ReadonlyMap<string, Acl>, level = 6) {
-  return { acls, features: { ...emptyImage.features, levels: new Map([[METADATA_FEATURE, level]]) } }
+function imageOf(acls: ReadonlyMap<string, Acl>) {
+  return { acls }
 }
 
 test('logs once at startup if there are ACLs that can never match', () => {
@@ -71,20 +70,14 @@ const OF_GROUP = new Map<string, Acl>([
   ['deny', { ...ACL, principal: 'Group:g' }],
 ])
 
-test('an ACL of a group that an earlier release has stored applies only at level 6', () => {
+test('the DENY of a group applies to its members, and to a client whose groups are unknown', () => {
   const authorizer = authorizerOf(ENABLED)!
-  for (const [level, isAllowed] of [
-    [5, true],
-    [6, false],
-    [5, true],
-  ] as const) {
-    assert.deepEqual(
-      [1, 2].map(() => authorizer.publish(imageOf(OF_GROUP, level))),
-      [true, false],
-    )
-    const decisions = [new Set(['Group:g']), null, NO_GROUPS].map((groups) => mayRead(authorizer, 'User:a', groups))
-    assert.deepEqual(decisions, [isAllowed, isAllowed, true], `level ${level}`)
-  }
+  assert.deepEqual(
+    [1, 2].map(() => authorizer.publish(imageOf(OF_GROUP))),
+    [true, false],
+  )
+  const decisions = [new Set(['Group:g']), null, NO_GROUPS].map((groups) => mayRead(authorizer, 'User:a', groups))
+  assert.deepEqual(decisions, [false, false, true])
 })
 
 test('logs once which listeners do not read groups, when the ACL of a group begins to apply', () => {
@@ -98,16 +91,10 @@ test('logs once which listeners do not read groups, when the ACL of a group begi
     'listener.name.a.oauthbearer.sasl.oauthbearer.groups.claim.name': 'groups',
   }
   const authorizer = authorizerOf(settings, logger)!
-  const images = [
-    imageOf(OF_GROUP, 5),
-    imageOf(new Map([['a', ACL]])),
-    imageOf(OF_GROUP),
-    imageOf(new Map()),
-    imageOf(OF_GROUP),
-  ]
+  const images = [imageOf(new Map([['a', ACL]])), imageOf(OF_GROUP), imageOf(new Map()), imageOf(OF_GROUP)]
   assert.deepEqual(
     images.map((image) => authorizer.publish(image) && logger.lines.length),
-    [0, 0, 1, 1, 1],
+    [0, 1, 1, 1],
   )
   assert.deepEqual(logger.lines[0]!.fields, { event: 'acl.groups-unknown', listeners: 'B' })
 })

@@ -6,7 +6,6 @@ import type { MetadataImage } from '@ottla/metadata'
 import { type Acl, isGroupPrincipal, isOfClients } from '@ottla/protocol'
 import { AclRules, type AclRulesOptions } from './acl-rules.ts'
 import type { Authorizer } from './authorizer.ts'
-import { appliesGroups } from './group-acls.ts'
 
 /** Whether the ACL's principal and host can match any client. */
 export function canApply({ host, principal }: Pick<Acl, 'host' | 'principal'>): boolean {
@@ -16,7 +15,7 @@ export function canApply({ host, principal }: Pick<Acl, 'host' | 'principal'>): 
 /** The memory limit of the authorization caches. Above this limit, permissions are looked up on each request. */
 const REMEMBERED_BYTES_MAX = 32 * 1_048_576
 
-export interface AclAuthorizerOptions extends Omit<AclRulesOptions, 'ignoresGroups'> {
+export interface AclAuthorizerOptions extends AclRulesOptions {
   /** Returns the listeners that accept OAuth tokens but do not read their groups. */
   readonly listenersWithoutGroups?: () => readonly string[]
 }
@@ -27,7 +26,6 @@ export class AclAuthorizer implements Authorizer {
   readonly #options: AclAuthorizerOptions
   readonly #logger: Pick<Logger, 'warn'>
   #acls: ReadonlyMap<string, Acl> | null = null
-  #ignoresGroups = false
   #hasLoggedUnknownGroups = false
 
   /** Creates the authorizer, or returns null if none is configured. */
@@ -45,21 +43,16 @@ export class AclAuthorizer implements Authorizer {
   }
 
   /** Applies the ACLs of a new metadata image. Returns whether the rules have changed. */
-  publish(image: Pick<MetadataImage, 'acls' | 'features'>): boolean {
-    const { acls } = image
-    const ignoresGroups = !appliesGroups(image)
-    const isSameLevel = ignoresGroups === this.#ignoresGroups
-    if (acls === this.#acls && isSameLevel) return false
+  publish({ acls }: Pick<MetadataImage, 'acls'>): boolean {
+    if (acls === this.#acls) return false
     if (this.#acls === null) this.#logUnmatchable(acls)
-    if (!isSameLevel) this.rules = new AclRules([], { ...this.#options, ignoresGroups })
-    const before = (isSameLevel ? this.#acls : null) ?? new Map<string, Acl>()
+    const before = this.#acls ?? new Map<string, Acl>()
     this.#acls = acls
-    this.#ignoresGroups = ignoresGroups
     const changed = LayeredMap.changedKeys(before, acls)
     const valuesIn = (map: ReadonlyMap<string, Acl>): Acl[] => changed.flatMap((key) => map.get(key) ?? [])
     const added = valuesIn(acls)
     this.rules = this.rules.with({ added, removed: valuesIn(before) })
-    if (!ignoresGroups) this.#logUnknownGroups(added)
+    this.#logUnknownGroups(added)
     return true
   }
 

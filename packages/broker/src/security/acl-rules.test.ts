@@ -162,8 +162,6 @@ for (const [rule, acls, expected] of GROUP_CASES) {
       [MEMBER, ALICE, UNKNOWN].map((client) => strict.allowsByResourceType(client, 'read', 'topic')),
       expected,
     )
-    const ignoring = new AclRules(acls, { ...STRICT, ignoresGroups: true })
-    assert.deepEqual(decisions(ignoring), Array(3).fill(expected[1]))
   })
 }
 
@@ -173,7 +171,6 @@ test('a group in super.users has all permissions, despite a DENY', () => {
   const allowed = (rules: AclRules) =>
     [MEMBER, ALICE, UNKNOWN].map((client) => rules.allowed(client, 'topic', 'orders'))
   assert.deepEqual(allowed(new AclRules(acls, options)), [~0, 0, 0])
-  assert.deepEqual(allowed(new AclRules(acls, { ...options, ignoresGroups: true })), [0, 0, 0])
 })
 
 const [OWN, OF_DEV, AGAINST_OPS] = [acl({}), prefixed('ord', { ...DEV, operation: 'all' }), acl({ ...OPS, ...DENY })]

@@ -44,8 +44,6 @@ export interface AclRulesOptions {
   readonly superUsers: ReadonlySet<string>
   /** The value of `allow.everyone.if.no.acl.found`. */
   readonly allowsUnlisted: boolean
-  /** Whether `Group:` principals match no client, as in earlier releases. Default: false. */
-  readonly ignoresGroups?: boolean
 }
 
 interface Permissions {
@@ -199,14 +197,14 @@ class Patterns {
   /** The distinct lengths of the prefix patterns. Null until `hasAnyFor` needs them. */
   #prefixLengths: readonly number[] | null = null
 
-  constructor(before: Patterns | undefined, change: AclChange, { ignoresGroups }: AclRulesOptions) {
+  constructor(before: Patterns | undefined, change: AclChange) {
     const [literal, prefixed] = [ofKind('literal', change), ofKind('prefixed', change)]
     this.literal = changedPatterns(before?.literal ?? new Map(), literal)
     this.prefixed = changedPatterns(before?.prefixed ?? new Map(), prefixed)
     this.literalOf = changedPrincipals(before?.literalOf ?? new Map(), literal, this.literal)
     this.prefixedOf = changedPrincipals(before?.prefixedOf ?? new Map(), prefixed, this.prefixed)
     if (this.prefixed === before?.prefixed) this.#prefixLengths = before.#prefixLengths
-    const ofGroups = filtered(change, ({ principal }) => ignoresGroups !== true && isGroupPrincipal(principal))
+    const ofGroups = filtered(change, ({ principal }) => isGroupPrincipal(principal))
     const groupsBefore = before === undefined ? undefined : before.#ofGroups
     this.#ofGroups = isEmpty(ofGroups) ? groupsBefore : new GroupPatterns(groupsBefore, ofGroups)
   }
@@ -272,14 +270,14 @@ export class AclRules implements AccessRules {
 
   constructor(acls: Iterable<Acl>, options: AclRulesOptions) {
     this.#options = options
-    this.#superGroups = options.ignoresGroups === true ? [] : [...options.superUsers].filter(isGroupPrincipal)
-    this.#patterns = changedTypes(new Map(), { added: [...acls], removed: [] }, options)
+    this.#superGroups = [...options.superUsers].filter(isGroupPrincipal)
+    this.#patterns = changedTypes(new Map(), { added: [...acls], removed: [] })
   }
 
   /** Returns the rules after a change. The cost is proportional to the number of ACLs on the changed resources only. */
   with(change: AclChange): AclRules {
     const rules = new AclRules([], this.#options)
-    rules.#patterns = changedTypes(this.#patterns, change, this.#options)
+    rules.#patterns = changedTypes(this.#patterns, change)
     return rules
   }
 
@@ -330,12 +328,11 @@ export class AclRules implements AccessRules {
 function changedTypes(
   before: ReadonlyMap<ResourceType, Patterns>,
   change: AclChange,
-  options: AclRulesOptions,
 ): ReadonlyMap<ResourceType, Patterns> {
   const after = new Map(before)
   for (const type of new Set([...change.added, ...change.removed].map(({ resourceType }) => resourceType))) {
     const ofType = filtered(change, ({ resourceType }) => resourceType === type)
-    after.set(type, new Patterns(before.get(type), ofType, options))
+    after.set(type, new Patterns(before.get(type), ofType))
   }
   return after
 }

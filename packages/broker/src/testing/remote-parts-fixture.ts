@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import type { ObjectStore } from '@ottla/base/objects'
-import { emptyImage, METADATA_FEATURE } from '@ottla/metadata'
 import { TimedStore } from '@ottla/storage/remote'
 import type { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { makeRemoteParts, type RemoteParts } from '../partition/remote/remote-parts.ts'
@@ -13,14 +12,10 @@ import { brokerConfig } from './broker-fixture.ts'
 
 const CONFIG = brokerConfig({ 'internal.remote.log.chapter.segments': '2' })
 
-export function remotePartsOn(
-  objects: ObjectStore,
-  { logs, seed, metadataLevel }: { logs: LogFixture; seed: number; metadataLevel: number },
-): RemoteParts {
+export function remotePartsOn(objects: ObjectStore, { logs, seed }: { logs: LogFixture; seed: number }): RemoteParts {
   const { time: clock, time: timers, logger, openSegments } = logs
   const store = new TimedStore(objects, { clock, timers })
-  const features = { ...emptyImage.features, levels: new Map([[METADATA_FEATURE, metadataLevel]]) }
-  const image = { clusterId: 'cluster', features }
+  const image = { clusterId: 'cluster' }
   const diskless = (): never => assert.fail('No topic is diskless')
   return makeRemoteParts({
     store,

@@ -67,7 +67,7 @@ export class ReplicaPair {
   }
 
   async #open(id: number, { directory, isReopened }: { directory: string; isReopened: boolean }): Promise<void> {
-    const remoteParts = remotePartsOn(this.#storeOf(id), { logs: this.#parts, seed: ++this.#serial, metadataLevel: 1 })
+    const remoteParts = remotePartsOn(this.#storeOf(id), { logs: this.#parts, seed: ++this.#serial })
     const { partition } = await PartitionFixture.open({
       parts: this.#parts,
       directory,

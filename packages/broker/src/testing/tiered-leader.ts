@@ -73,10 +73,7 @@ export async function leader(
     reportExpired: () => {},
     epochs: { needAbove: () => {} },
   }
-  const remote = new RemoteLog(
-    partition,
-    remotePartsOn(objects, { logs: fixture, seed: leaderEpoch, metadataLevel: 5 }),
-  )
+  const remote = new RemoteLog(partition, remotePartsOn(objects, { logs: fixture, seed: leaderEpoch }))
   const writer = new RemoteWriter(remote)
   return {
     fixture,

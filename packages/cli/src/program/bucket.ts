@@ -75,10 +75,7 @@ export function addBucket(program: Command, run: Runner): void {
     .command('claim <store>')
     .description('let a cluster that was restored from a backup write to its bucket; needs no broker')
     .requiredOption('--cluster <id>', 'the id of the cluster')
-    .option(
-      '--position <position>',
-      "the restored cluster's metadata position; omit it below level 5 of ottla.metadata",
-    )
+    .option('--position <position>', "the restored cluster's metadata position, as its brokers log it")
     .option('--initialize', 'let the cluster continue with this empty store, instead of the one that it has used')
     .option('--json', 'print JSON')
     .addHelpText('after', `${CLAIM_HELP}\n${STORE_HELP}`)

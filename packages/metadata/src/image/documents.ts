@@ -27,7 +27,7 @@
  *   silent/<id>/<by>           { v, sign }                         leader <id> does not respond to follower <by>; sign: the
  *                                                                  revision of the leader's session key; attached to <by>'s lease
  *   offline/<id>               { v, epoch, replicas: { topic id: [index] } }
- *                                                                  the broker's replicas whose logs have failed, from level 6;
+ *                                                                  the broker's replicas whose logs have failed;
  *                                                                  attached to its lease
  *   names/<name>               { v, id }                           prevents duplicate topic names
  *   topics/<id>                { v, name, partitions, configs, createdRevision?, tierId?, defaults?, inherited? }

@@ -22,35 +22,15 @@ export type FeatureRange = readonly [min: number, max: number]
 
 /**
  * Ottla's own feature, which versions the document formats in the metadata store (`documents.ts`). A format that
- * earlier versions cannot read gets a new level, and is written only once the cluster is at that level. Every broker
- * version that can join supports levels 1 and 2.
+ * earlier versions cannot read gets a new level, and is written only once the cluster is at that level.
  */
 export const METADATA_FEATURE = 'ottla.metadata'
 
 /**
- * The first level with cluster links and tiered storage. Earlier versions would let producers write to mirror topics,
- * and would not find records that exist only in the object store.
+ * The lowest level of `ottla.metadata` at which a broker runs. Its registration raises a cluster that is below it
+ * (`packages/broker/src/legacy/metadata-levels.ts`).
  */
-const LINKS_LEVEL = 3
-
-/**
- * The first level with paged manifests (`packages/storage/src/remote/manifest.ts`) and diskless topics. Earlier
- * versions cannot read such manifests, and would mistake the diskless references in their logs for records.
- */
-const MANIFEST_PAGES_LEVEL = 4
-
-/**
- * The first level at which the metadata records its own history, so that a restore is detected. Earlier versions would
- * change the metadata without advancing the history.
- */
-const HISTORY_LEVEL = 5
-
-/**
- * The first level with stored TLS and listener settings, ACLs for `Group:` principals, auditing, and offline replicas
- * in the metadata. Earlier versions would serve old certificates, ignore a group's ACLs, audit nothing, and store a
- * process's offline replicas in their copy.
- */
-export const SECURITY_LEVEL = 6
+export const METADATA_LEVEL_MIN = 6
 
 const TRANSACTION_FEATURE = 'transaction.version'
 
@@ -84,13 +64,7 @@ export const SUPPORTED_FEATURES: readonly SupportedFeature[] = [
   { name: STREAMS_FEATURE, minVersion: 0, maxVersion: 1, initialLevel: 1 },
   // KIP-890: the producer epoch is bumped for each transaction.
   { name: TRANSACTION_FEATURE, minVersion: 0, maxVersion: 2, initialLevel: 2 },
-  {
-    name: METADATA_FEATURE,
-    minVersion: 1,
-    maxVersion: SECURITY_LEVEL,
-    initialLevel: SECURITY_LEVEL,
-    metadataChanges: [2, LINKS_LEVEL, MANIFEST_PAGES_LEVEL, HISTORY_LEVEL, SECURITY_LEVEL],
-  },
+  { name: METADATA_FEATURE, minVersion: 1, maxVersion: 6, initialLevel: 6, metadataChanges: [2, 3, 4, 5, 6] },
 ]
 
 /** Thrown if this version cannot join the cluster. The message explains how to resolve the problem. */
@@ -119,43 +93,6 @@ export function hasShareGroups({ levels }: Pick<FeaturesImage, 'levels'>): boole
  */
 export function hasStreamsGroups({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(STREAMS_FEATURE) ?? 0) >= 1
-}
-
-/**
- * Returns the feature level that must be finalized before the cluster can have links; null if that level is already
- * finalized.
- */
-export function levelForLinks(features: Pick<FeaturesImage, 'levels'>): string | null {
-  return levelToRaise(features, LINKS_LEVEL)
-}
-
-/**
- * Returns the argument of `ottla cluster features --set` that finalizes this level of `ottla.metadata`; null if the
- * cluster has it.
- */
-export function levelToRaise({ levels }: Pick<FeaturesImage, 'levels'>, level: number): string | null {
-  return (levels.get(METADATA_FEATURE) ?? 1) < level ? `${METADATA_FEATURE}=${level}` : null
-}
-
-/** Whether every broker can read manifest pages. */
-export function hasManifestPages({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
-  return (levels.get(METADATA_FEATURE) ?? 0) >= MANIFEST_PAGES_LEVEL
-}
-
-/**
- * Whether every broker version that can join supports the journal (`packages/storage/src/journal/`), and so can recover
- * a log directory after a crash. At lower levels, earlier versions would reject the directory.
- */
-export function supportsJournal({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
-  return (levels.get(METADATA_FEATURE) ?? 0) >= MANIFEST_PAGES_LEVEL
-}
-
-/**
- * Whether the cluster is at level 5 of `ottla.metadata` or above, so that every broker can read the formats of that
- * level.
- */
-export function hasHistory({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
-  return (levels.get(METADATA_FEATURE) ?? 0) >= HISTORY_LEVEL
 }
 
 export function featureRanges(features: readonly SupportedFeature[]): ReadonlyMap<string, FeatureRange> {

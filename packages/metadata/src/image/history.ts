@@ -44,7 +44,7 @@ export interface Hold {
 }
 
 export interface History {
-  /** Empty below level 5 of `ottla.metadata`. */
+  /** Empty until a controller's first commit. Clusters below level 5 of `ottla.metadata` had none. */
   readonly terms: readonly Term[]
   /** Brokers add this to each revision of the store (`store/shifted-store.ts`). */
   readonly revisionOffset: number

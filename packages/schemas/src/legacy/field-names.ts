@@ -1,7 +1,8 @@
 /**
  * The names that Ottla 0.2.0 gave Protobuf fields. They differ from protoc's JSON names if an underscore is not
  * followed by a lowercase letter, as in `addressLine_1`, or if the field has a `json_name`. They remain the keys of
- * decoded values by default, because programs copy and serialize those values.
+ * decoded values by default, because stream applications store decoded keys and values. Under other names, a new record
+ * would miss the stored state of its key.
  */
 import protobuf, { type Field } from 'protobufjs'
 

@@ -4,12 +4,12 @@
  */
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
-import { addFileLeniently } from '../legacy/protobufjs-parser.ts'
 import type { ReferencedSchema } from '../schema-kind.ts'
 import { parseProto } from './compiler/parser.ts'
 import type { SourceFile } from './compiler/source-file.ts'
 import { type AddedFile, addFile } from './protobuf-file.ts'
 import { type FileImports, resolveTypes } from './protobuf-types.ts'
+import { addFileLeniently } from './protobufjs-parser.ts'
 import { addGoogleTypes } from './well-known-imports.ts'
 import { wellKnownText } from './well-known-texts.ts'
 

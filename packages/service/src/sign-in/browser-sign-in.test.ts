@@ -16,8 +16,6 @@ import type { TokenAudiences } from '../service-config.ts'
 import { ATTEMPTS_MAX } from './attempts.ts'
 import { BrowserSignIn, WARNINGS_PER_MINUTE_MAX } from './browser-sign-in.ts'
 import { TOKEN_REQUESTS_MAX } from './openid-provider.ts'
-import { SealedCookies } from './sealed-cookies.ts'
-import { sealSession } from './session.ts'
 
 const ISSUER = 'https://login.example.com'
 const SETTINGS = {
@@ -493,24 +491,6 @@ test('tabs with large sessions all sign in, in whatever order they store their c
     await world.signOut()
     assert.doesNotMatch(world.cookie, /session/)
   }
-})
-
-test('a large session of 0.5.0 opens, and the next one replaces it', async () => {
-  const world = new World()
-  const cookies = new SealedCookies(new URL(SETTINGS.url), SETTINGS['oidc.client.secret'])
-  const accessToken = signer.token({ groups: groupsOf(100) })
-  const session = { accessToken, idToken: null, user: 'alice', name: 'Old', expiresMs: 2 ** 50, renewMs: 2 ** 50 }
-  const parts = (await sealSession(session, cookies))
-    .join('')
-    .slice(2)
-    .match(/.{1,2200}/g)!
-  for (const [i, part] of parts.entries())
-    world.jar.set(cookies.clear(`session-${i}`).split('=')[0]!, i === 0 ? `${parts.length}.${part}` : part)
-  assert.equal((await world.send('GET /api/v1/topics')).body, `Old ${accessToken}`)
-  world.accessToken = accessToken
-  await world.signIn()
-  assert.equal((await world.send('GET /api/v1/topics')).body, `Alice ${accessToken}`)
-  assert.doesNotMatch(world.cookie, /session-\d=/)
 })
 
 test('a sign-in that was left overnight starts again, but a browser without cookies does not loop', async () => {

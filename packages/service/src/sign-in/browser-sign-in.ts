@@ -289,7 +289,7 @@ export class BrowserSignIn {
     if (found === null && current !== null) return done([])
     if (found === null) throw invalid
     const { own, session } = found
-    const isSuperseded = current?.user === session.user && (current.issuedMs ?? 0) > session.begunMs!
+    const isSuperseded = current?.user === session.user && current.issuedMs > session.begunMs
     if (isSuperseded) return done(own.session === null ? this.#clearSessions([own], COOKIES_MAX + 1) : [])
     const lifetimeMs = session.expiresMs - this.#clock.wallMs()
     const set = (at: number, value: string): string => this.#cookies.set(cookieName(at, own.id), { value, lifetimeMs })

@@ -5,7 +5,16 @@ import { SealedCookies } from './sealed-cookies.ts'
 import { cookieName, openSession, type Session, sealSession, storedSessions } from './session.ts'
 
 const cookies = new SealedCookies(new URL('https://kafka.example.com/'), 'secret')
-const SESSION: Session = { accessToken: 'token', idToken: null, user: 'ann', name: 'Ann', expiresMs: 9, renewMs: 8 }
+const SESSION: Session = {
+  accessToken: 'token',
+  idToken: null,
+  user: 'ann',
+  name: 'Ann',
+  begunMs: 0,
+  issuedMs: 0,
+  expiresMs: 9,
+  renewMs: 8,
+}
 
 /** Text that does not compress below three quarters. */
 function noise(length: number, seed = ''): string {

@@ -2,8 +2,7 @@
  * The session of a signed-in browser, and its form in cookies. The session is JSON, in which the claims of each token
  * are decoded from base64, so that they compress well. It is compressed and sealed, and is the cookie `session-0` if it
  * fits. A larger one is split into `session-ID-0`, `session-ID-1` and so on, with an id of its own, so that two tabs
- * cannot mix their sessions. The first value begins with the number of cookies and a dot. 0.5.0 gave large sessions no
- * id; they still open.
+ * cannot mix their sessions. The first value begins with the number of cookies and a dot.
  */
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import type { SealedCookies } from './sealed-cookies.ts'
@@ -17,9 +16,9 @@ export interface Session {
   readonly user: string
   /** The person's name, for display only. */
   readonly name: string
-  /** When the browser left for the provider, and when it returned. Sessions of 0.5.0 lack both. */
-  readonly begunMs?: number
-  readonly issuedMs?: number
+  /** When the browser left for the provider, and when it returned. */
+  readonly begunMs: number
+  readonly issuedMs: number
   readonly expiresMs: number
   /** From this time, opening a page renews the session first, so that it does not expire while the page loads. */
   readonly renewMs: number
@@ -82,7 +81,7 @@ export async function storedSessions(
     const valueAt = (index: number): string | undefined => sent.get(cookieName(index, id))
     return { id, names, first: valueAt(0), session: await openSession(valueAt, cookies) }
   })
-  const rank = ({ session }: StoredSession): number => (session === null ? -1 : (session.issuedMs ?? 0))
+  const rank = ({ session }: StoredSession): number => session?.issuedMs ?? -1
   return stored.toSorted((a, b) => rank(b) - rank(a))
 }
 

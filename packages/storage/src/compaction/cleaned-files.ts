@@ -36,7 +36,6 @@ export interface CleanedFilesOptions {
    * is empty.
    */
   readonly hasTransactionIndex: boolean
-  readonly hasChecksums: boolean
   /**
    * The modification time of the last source segment. The new segment inherits it, as in Kafka, because retention may
    * depend on it.
@@ -95,7 +94,7 @@ export class CleanedFiles {
 
   /** Fsyncs and closes all files, yielding between the steps. */
   *finish(): Generator<JobStep<never>> {
-    const { disk, directory, hasTransactionIndex, hasChecksums, modifiedMs } = this.#options
+    const { disk, directory, hasTransactionIndex, modifiedMs } = this.#options
     this.#flush()
     if (modifiedMs !== undefined) disk.setModified(this.#file.path, modifiedMs)
     this.#file.syncNow()
@@ -105,7 +104,7 @@ export class CleanedFiles {
     const paths = { offset: this.#path(OFFSET_INDEX_SUFFIX), time: this.#path(TIME_INDEX_SUFFIX) }
     syncAndClose(this.#indexes.flush(disk, paths))
     if (hasTransactionIndex) this.#writeWhole(TRANSACTION_INDEX_SUFFIX, formatAbortedTransactions(this.#aborted))
-    if (hasChecksums) this.#writeWhole(CHECKSUMS_SUFFIX, formatChecksums(this.#checksums.ranges))
+    this.#writeWhole(CHECKSUMS_SUFFIX, formatChecksums(this.#checksums.ranges))
     // Without this fsync, a crash could undo some of the later renames, and leave an index without its segment.
     disk.syncDirectory(directory)
     yield { cost: 0 }

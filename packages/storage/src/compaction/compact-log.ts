@@ -80,7 +80,6 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
       deletionMs: options.deletionMs,
       endOffset: plan.endOffset,
       packedLastOfProducers: log.producers.packLastOfEach(),
-      hasChecksums: log.settings.hasChecksums,
     }
     const stop = AbortSignal.any([signal, overtaken.signal])
     const running = threads.run(compactionJob, input, { onReport, signal: stop, costPerSecondMax: bytesPerSecondMax })

@@ -141,7 +141,6 @@ class Compaction {
       indexIntervalBytes,
       writeBytes: readBytes,
       modifiedMs: this.#disk.stat(this.#path(group.at(-1)!, LOG_SUFFIX))?.modifiedMs,
-      hasChecksums: this.#input.hasChecksums === true,
       baseOffset: group[0]!.baseOffset,
       hasTransactionIndex: group.some((source) => this.#disk.exists(this.#path(source, TRANSACTION_INDEX_SUFFIX))),
     })

@@ -42,8 +42,6 @@ export interface CompactionInput extends CompactionLimits {
   readonly deletionMs?: number | undefined
   /** See `ProducerStates.packLastOfEach`. */
   readonly packedLastOfProducers: Float64Array
-  /** See `LogSettings`. Default: false. */
-  readonly hasChecksums?: boolean
 }
 
 /**

@@ -20,7 +20,7 @@ const REPLICATED = { isReplicated: true, expected: { leaderEpochMax: 4, hasGaps:
 const OFFSET_AND_EPOCH_BYTES = [0, 1, 2, 3, 4, 5, 6, 7, 12, 13, 14, 15]
 
 async function written(epochs = EPOCHS, { valueBytes = 10, offsets = [...epochs.keys()] } = {}) {
-  const fixture = new LogFixture({ settings: { hasChecksums: true } })
+  const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (const [index, epoch] of epochs.entries()) {
     const batch = testBatch({ valueBytes })

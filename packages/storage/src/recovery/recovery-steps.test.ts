@@ -145,7 +145,7 @@ function setUp(changes: Changes, options: Partial<RecoveryOptions>, isUnreadable
     snapshots: new ProducerSnapshots(disk, DIRECTORY),
   }
   const state = { cleanShutdown: false, recoveryPoint: 16, logStartOffset: 10, durableSegment: null, traces: [] }
-  const settings = { wasInterrupted: false, indexIntervalBytes: 4096, retainsEarlierEpochs: false, hasChecksums: false }
+  const settings = { wasInterrupted: false, indexIntervalBytes: 4096, retainsEarlierEpochs: false }
   const all = { ...ports, ...state, ...settings, names, logFiles: new LogFiles(ports), nowMs: NOW_MS, ...options }
   return { fixture, disk, files, derived, recover: () => fixture.finished(recoverLog(all, derived)) }
 }
@@ -208,7 +208,7 @@ async function outcomeOf(changes: Changes, options: Partial<RecoveryOptions>): P
 type Row = [name: string, changes: Changes, options: Partial<RecoveryOptions>, expected: Partial<typeof INTACT>]
 
 const CLEAN = { cleanShutdown: true }
-const REPLICATED = { isReplicated: true, hasChecksums: true, expected: { leaderEpochMax: 4, hasGaps: false } }
+const REPLICATED = { isReplicated: true, expected: { leaderEpochMax: 4, hasGaps: false } }
 const WITHOUT_5 = '10 11 12 13 14 15'
 const TORN = { '14.log': Buffer.concat([LOG['14.log']!, batch(16, 4).subarray(0, -1)]) }
 const FROM_MARK = { scanned: 1, events: 'recovering-from-checkpoint' }
@@ -295,8 +295,7 @@ const ROWS: Row[] = [
   ['a high epoch that continues in the next segment is not corrupt', { '12.log': batches('12:2 13:9'), '14.log': batches('14:9 15:9') }, { ...REPLICATED, recoveryPoint: 13 }, { epochs: '1@10 2@12 9@13', scanned: 4, fsyncsMax: 7 }],
   ['the batch before a corrupt one is retained, even after a gap', { '14.log': batches('14:3 16:3 17:9') }, { ...REPLICATED, recoveryPoint: 15 }, { range: '10-17', epochs: '1@10 2@12 3@13', producers: '5 10 11 12 13 14 16', scanned: 3, fsyncsMax: 4, events: 'header-corrupt unflushed-records-lost' }],
   ['an epoch in the epoch file is not corrupt', { ...WRONG_EPOCH, [EPOCHS]: epochs('1@10 2@12 3@13 9@15') }, REPLICATED, WRONG_EPOCH_RETAINED],
-  ['a sole replica does not compare epochs', WRONG_EPOCH, { hasChecksums: true, expected: REPLICATED.expected }, WRONG_EPOCH_RETAINED],
-  ['a log without checksums does not compare epochs', WRONG_EPOCH, { ...REPLICATED, hasChecksums: false }, WRONG_EPOCH_RETAINED],
+  ['a sole replica does not compare epochs', WRONG_EPOCH, { expected: REPLICATED.expected }, WRONG_EPOCH_RETAINED],
   ['a log without expectations does not compare epochs', WRONG_EPOCH, { ...REPLICATED, expected: null }, WRONG_EPOCH_RETAINED],
   ['the batch after a checkpoint follows no gap', MARKED, { ...REPLICATED, recoveryPoint: 15 }, { ...FROM_MARK, fsyncsMax: 1 }],
 ]
@@ -396,16 +395,14 @@ test('a failed fsync fails the recovery, and records the offset from which the n
   }
 })
 
-test('recovery closes the sealed segments, and stores their header checksums if the log has any', async () => {
-  for (const hasChecksums of [false, true]) {
-    const { fixture, recover } = setUp({}, { recoveryPoint: 14, hasChecksums })
-    const { segments } = await recover()
-    assert.deepEqual(
-      [segments.map((one) => one.isOpen), segments.map((one) => one.hasIndexes), '12.checksums' in fixture.files],
-      [[false, false, true], [false, false, true], hasChecksums],
-    )
-    assert.throws(() => segments[1]!.activeIndexes, 'a sealed segment is not active')
-  }
+test('recovery closes the sealed segments, and stores their header checksums', async () => {
+  const { fixture, recover } = setUp({}, { recoveryPoint: 14 })
+  const { segments } = await recover()
+  assert.deepEqual(
+    [segments.map((one) => one.isOpen), segments.map((one) => one.hasIndexes), '12.checksums' in fixture.files],
+    [[false, false, true], [false, false, true], true],
+  )
+  assert.throws(() => segments[1]!.activeIndexes, 'a sealed segment is not active')
 })
 
 test('the indexes cover the batches before a checkpoint and after it', async () => {
@@ -434,7 +431,7 @@ test('the indexes cover the batches before a checkpoint and after it', async () 
 
 /** Recovers the log, and stores the header checksums of its active segment. */
 async function checksummed(changes: Changes, recoveryPoint: number) {
-  const { fixture, recover } = setUp(changes, { hasChecksums: true, recoveryPoint })
+  const { fixture, recover } = setUp(changes, { recoveryPoint })
   const { segments, logEndOffset } = await recover()
   const active = segments.at(-1)!
   active.takeChecksums()()

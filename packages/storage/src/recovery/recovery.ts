@@ -87,9 +87,8 @@ export interface RecoveryOptions {
   /** See `LogOptions`. */
   readonly expected?: ExpectedBatches | null
   readonly nowMs: number
-  /** See `LogSettings` for this field and the next. */
+  /** See `LogSettings`. */
   readonly retainsEarlierEpochs: boolean
-  readonly hasChecksums: boolean
   /** A progress callback that receives the number of verified bytes. */
   readonly onChecked?: (bytes: number) => void
 }
@@ -157,9 +156,9 @@ class Recovery {
     this.#recoveryPoint = options.recoveryPoint
     this.#options = options
     this.#derived = derived
-    const { expected = null, isReplicated = false, hasChecksums } = options
+    const { expected = null, isReplicated = false } = options
     const leaderEpochMax = Math.max(expected?.leaderEpochMax ?? -1, derived.leaderEpochs.latestEpoch)
-    this.#expected = expected !== null && isReplicated && hasChecksums ? { ...expected, leaderEpochMax } : null
+    this.#expected = expected !== null && isReplicated ? { ...expected, leaderEpochMax } : null
     this.#damagedFiles = new DamagedFiles(options)
     this.#segments = segmentOffsetsIn(names).map((base) => Segment.existing(logFiles, base))
   }
@@ -430,7 +429,7 @@ class Recovery {
    * valid batch.
    */
   async #scan(segment: Segment, checkpoint: RecoveryCheckpoint | null): Promise<Scanned> {
-    const { indexIntervalBytes, nowMs, hasChecksums } = this.#options
+    const { indexIntervalBytes, nowMs } = this.#options
     const fileBytes = segment.bytes
     const headers = await this.#headerCheckOf(segment, checkpoint)
     const corruptFrom = this.#corruptFrom.get(segment) ?? Infinity
@@ -457,7 +456,7 @@ class Recovery {
         if (isMisplaced(buffer, at, { endOffset, nextOffset, mayBeTorn })) return false
       }
       foundCorrupt ??= headers.add(buffer, at, batchPosition)
-      if (hasChecksums && batchPosition >= headers.checkedEnd) segment.addChecksum(buffer, at, batchPosition)
+      if (batchPosition >= headers.checkedEnd) segment.addChecksum(buffer, at, batchPosition)
       segment.add(indexedBatch(buffer, at), indexIntervalBytes)
       this.#derived.leaderEpochs.assign(batchLeaderEpoch(buffer, at), batchBaseOffset(buffer, at))
       const ended = this.#derived.producers.applied(buffer, at, nowMs)

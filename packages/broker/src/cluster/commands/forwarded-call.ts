@@ -7,9 +7,7 @@
  *   request   { v, method, args: [...], caller?: { principal, groups: [...] | null, address } }
  *   response  { v, outcomes: [{ ok } | { error, message, pauseMs? }] }  or  { v, outcome: … } for methods with one outcome
  *
- * A map is written as { "map": [[key, value], …] }. `caller` is omitted if a broker acts on its own behalf. Versions
- * before the first release neither send nor read `caller`. Versions that cannot join at level 6 of `ottla.metadata`
- * neither send nor read `groups`.
+ * A map is written as { "map": [[key, value], …] }. `caller` is omitted if a broker acts on its own behalf.
  */
 import { type ErrorName, isErrorName, ProtocolError } from '@ottla/protocol'
 import type { Caller, ControllerClient, Outcome } from './controller-client.ts'

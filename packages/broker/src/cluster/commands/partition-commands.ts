@@ -55,16 +55,9 @@ export interface FailedLog {
   readonly knownEpoch?: number
   /**
    * True if the log has not failed, but was copied from another cluster. `failedEpoch` is then a leader epoch of that
-   * cluster, and the partition needs a higher epoch. A controller of an earlier version treats the report as a failure,
-   * and bumps the epoch by one.
+   * cluster, and the partition needs a higher epoch.
    */
   readonly isCopied?: boolean
-  /**
-   * True if the log has not failed, but the leader has closed it cleanly in `failedEpoch` and reopened it in another
-   * log directory. It remains the leader, in a new epoch. Only brokers of version 0.3.0 send this; later ones keep
-   * their epoch.
-   */
-  readonly isMoved?: boolean
 }
 
 /** What the controller sends to a leader before a planned change of leader. */

@@ -49,7 +49,7 @@ function imageOf({
   registration,
   data = dataOf('a', 'b'),
   partitions = [{}, {}],
-  level = 5,
+  level = 6,
   machine = 'boot',
 }: Before): MetadataImage {
   const registrations = { 1: { directories: ['a', 'b'], ...registration } }
@@ -100,7 +100,6 @@ const REGISTRATIONS: readonly [rule: string, Before, Partial<RegisterBroker>, lo
     REBOOTED,
   ],
   ['a lost page cache stays recorded until the broker is unfenced', { registration: REBOOTED }, {}, REBOOTED],
-  ['a lost page cache is not recorded before level 5', { level: 4 }, { ...CRASH, machine: 'other' }, UNCLEAN],
   ['a new broker has no page cache to lose', {}, { id: 9, ...CRASH }, UNCLEAN],
   ['a missing directory loses its logs', {}, ONLY_A, lostExcept(0)],
   ['a missing directory loses its logs, even if it was never reported', { data: null }, ONLY_A, lostExcept(0)],
@@ -205,7 +204,7 @@ test('a registration requires that the levels and the registration are unchanged
   assert.deepEqual(plan(emptyImage, RESTART).ifRevision, [{ key: CLUSTER_KEY, revision: 0 }, ...own(0)])
 })
 
-test('only the first broker writes the cluster id and the initial levels', () => {
+test('only the first broker writes the cluster id and the initial levels, and a later one raises an earlier level', () => {
   const formatted = (image: MetadataImage) => {
     const { clusterId, features } = written(image, [plan(image, RESTART)])
     return [clusterId, features.levels.get(METADATA_FEATURE)]
@@ -214,7 +213,7 @@ test('only the first broker writes the cluster id and the initial levels', () =>
     [formatted(emptyImage), formatted(imageOf({ level: 4 }))],
     [
       ['new', 6],
-      ['cluster', 4],
+      ['cluster', 6],
     ],
   )
 })

@@ -13,7 +13,6 @@ import {
   encodeSupports,
   FEATURES_KEY,
   featureRanges,
-  hasHistory,
   type MetadataImage,
   PRODUCER_IDS_KEY,
   type SupportedFeature,
@@ -21,6 +20,7 @@ import {
   supportsKey,
   type Uuid,
 } from '@ottla/metadata'
+import { raisedLevel } from '../../legacy/metadata-levels.ts'
 import type { ProducerIdBlock, RegisterBroker } from '../commands/controller-client.ts'
 import { displacedBy, returnedLogs } from './displaced-logs.ts'
 import { possibleLeaders } from './partition-change.ts'
@@ -82,7 +82,7 @@ export function planRegisterBroker(
       { key: sessionKey(id), revision: 0 },
     ],
     puts: [
-      ...(isFirst ? formattedCluster(newClusterId(), features) : []),
+      ...(isFirst ? formattedCluster(newClusterId(), features) : raisedLevel(image, features)),
       { key: brokerKey(id), value: encodeBroker(broker) },
       { key: supportsKey(id), value: encodeSupports(supports) },
       ...displacementOf(image, command),
@@ -152,7 +152,7 @@ function hasStaleData(image: MetadataImage, command: RegisterBroker): boolean {
 /** Whether the broker crashed and its machine may have rebooted since. */
 function hasLostPageCache(image: MetadataImage, command: RegisterBroker): boolean {
   const before = image.brokers.get(command.id)
-  if (before === undefined || !hasHistory(image.features)) return false
+  if (before === undefined) return false
   return before.lostPageCache === true || (command.stoppedEpoch !== before.epoch && !isSameBoot(image, command))
 }
 

@@ -47,16 +47,13 @@ const TIERED = { 'remote.storage.enable': 'true', 'cleanup.policy': 'delete' }
 const MIRROR = { 'mirror.link': 'east', 'mirror.source.id': TOPIC_ID }
 const PROMOTED = { ...MIRROR, 'mirror.promote': 'now' }
 const POLICY = 'cleanup.policy'
-const VALIDATION = 'confluent.key.schema.validation'
-const VALIDATED = { [VALIDATION]: 'true' }
-const NEEDS_3 = /^UNSUPPORTED_VERSION Cannot set confluent.key.schema.validation: .* --set ottla.metadata=3$/
 
 const TOPICS: readonly [
   rule: string,
   before: Values,
   readonly ConfigChange[],
   Outcome,
-  options?: Partial<AlterConfig> & { level?: number; tierId?: string },
+  options?: Partial<AlterConfig> & { tierId?: string },
 ][] = [
   [
     'a change keeps the other settings, and is trimmed',
@@ -123,13 +120,6 @@ const TOPICS: readonly [
     { [POLICY]: 'delete', 'remote.storage.enable': 'true' },
     { tierId: 'new' },
   ],
-  [
-    'enabling tiering keeps the folder before level 5',
-    { [POLICY]: 'delete' },
-    [set('remote.storage.enable', 'true')],
-    { [POLICY]: 'delete', 'remote.storage.enable': 'true' },
-    { level: 4 },
-  ],
   ['a tiered topic keeps its folder', TIERED, [set('segment.ms', '9')], { ...TIERED, 'segment.ms': '9' }],
   [
     'a topic cannot become diskless',
@@ -151,63 +141,10 @@ const TOPICS: readonly [
     [set('mirror.link', 'west')],
     /^INVALID_CONFIG Cannot change mirror.link/,
   ],
-  ['a setting is rejected below its level', {}, [set(VALIDATION, 'true')], NEEDS_3, { level: 2 }],
-  ['a setting is accepted at its level', {}, [set(VALIDATION, 'true')], VALIDATED],
-  ['a default needs no level', VALIDATED, [set(VALIDATION, 'false')], { [VALIDATION]: 'false' }, { level: 2 }],
-  [
-    'a default needs no level in capitals',
-    {},
-    [set('diskless.enable', 'FALSE')],
-    { 'diskless.enable': 'FALSE' },
-    { level: 1 },
-  ],
-  [
-    'a stored default does not admit another value',
-    { [VALIDATION]: 'false' },
-    [set(VALIDATION, 'true')],
-    NEEDS_3,
-    { level: 2 },
-  ],
-  [
-    'a setting that was stored below its level blocks no other change',
-    VALIDATED,
-    [set('retention.ms', '1')],
-    { ...VALIDATED, 'retention.ms': '1' },
-    { level: 2 },
-  ],
-  [
-    'a setting that was stored below its level can be repeated',
-    VALIDATED,
-    [set(VALIDATION, 'true'), set('retention.ms', '1')],
-    { ...VALIDATED, 'retention.ms': '1' },
-    { level: 2, complete: true },
-  ],
-  ['a setting that was stored below its level can be removed', VALIDATED, [unset(VALIDATION)], {}, { level: 2 }],
-  [
-    'tiering needs level 3',
-    { [POLICY]: 'delete' },
-    [set('remote.storage.enable', 'true')],
-    /^UNSUPPORTED_VERSION .*ottla.metadata=3$/,
-    { level: 2 },
-  ],
-  [
-    'the highest missing level is named',
-    { [POLICY]: 'delete' },
-    [set('retention.time.basis', 'timestamp'), set(VALIDATION, 'true'), set('retention.ms', '1')],
-    NEEDS_3,
-    { level: 2 },
-  ],
-  [
-    'the schema registry can protect its topic at every level',
-    {},
-    [set('deletion.protection', 'true'), set('write.caching', 'false')],
-    { ...PROTECTED, 'write.caching': 'false' },
-    { level: 1 },
-  ],
 ]
-for (const [rule, configs, changes, outcome, { level = 5, tierId = 'old', ...fields } = {}] of TOPICS) {
+for (const [rule, configs, changes, outcome, { tierId = 'old', ...fields } = {}] of TOPICS) {
   test(rule, () => {
-    const plain = clusterImage([{}, {}], { configs, levels: { 'ottla.metadata': level } })
+    const plain = clusterImage([{}, {}], { configs })
     const topic = { ...plain.topicsById.get(TOPIC_ID)!, revision: 17, createdRevision: 6, tierId: 'old' }
     const key = topicKey(TOPIC_ID)
     const writeOf = (values: Values) => {
@@ -246,18 +183,8 @@ const RESOURCES: readonly [
   before: Values,
   readonly ConfigChange[],
   Outcome,
-  level?: number,
 ][] = [
   ['a link is created', 'link', 'west', {}, [set('bootstrap.servers', 'source:9092')], LINK],
-  [
-    'a link needs level 3',
-    'link',
-    'west',
-    {},
-    [set('bootstrap.servers', 'source:9092')],
-    /^UNSUPPORTED_VERSION Cluster links require .*ottla.metadata=3/,
-    2,
-  ],
   ['a link needs a valid name', 'link', 'a b', {}, [], /^INVALID_REQUEST Invalid link name/],
   ['a link needs valid settings', 'link', 'west', LINK, [set('other', '1')], /^INVALID_CONFIG/],
   ['a link without mirrors is deleted', 'link', 'west', LINK, [unset('bootstrap.servers')], {}],
@@ -368,28 +295,18 @@ const RESOURCES: readonly [
   ],
   ['a cordon can be removed', 'broker', '1', { [CORDONED]: '/c' }, [unset(CORDONED)], {}],
   [
-    'a broker setting is rejected below its level',
-    'broker',
-    '1',
-    {},
-    [set('listener.security.protocol.map', 'PLAINTEXT:PLAINTEXT')],
-    /^UNSUPPORTED_VERSION .*ottla.metadata=6$/,
-    5,
-  ],
-  [
     'the disk reserve can be lowered while a rollback is possible, beside a setting of a later release',
     'broker',
     '',
     { later: '1' },
     [set('log.disk.reserve.bytes', '0')],
     { later: '1', 'log.disk.reserve.bytes': '0' },
-    4,
   ],
 ]
-for (const [rule, type, name, before, changes, outcome, level = 5] of RESOURCES) {
+for (const [rule, type, name, before, changes, outcome] of RESOURCES) {
   test(rule, () => {
     const image = {
-      ...clusterImage([{}], { configs: MIRROR, levels: { 'ottla.metadata': level } }),
+      ...clusterImage([{}], { configs: MIRROR }),
       configs: new Map([[configKey(type, name), { values: mapOf(before), revision: 17 }]]),
       brokerData: new Map([[1, { generation: 1, directories: mapOf({ a: '/a', b: '/b' }), revision: 3 }]]),
     }

@@ -34,8 +34,6 @@ import {
   dynamicConfig,
   encodeConfig,
   encodeTopic,
-  hasHistory,
-  levelForLinks,
   type MetadataImage,
   topicKey,
   topicNameProblem,
@@ -47,7 +45,6 @@ import { CORDONED_SETTING, EVERY_DIRECTORY } from './cordoned-brokers.ts'
 import { checkProtectedRetention } from './deletion-protection.ts'
 import { checkInternalPolicy } from './internal-topics.ts'
 import { attempt, type Plan } from './plan.ts'
-import { checkSettingLevels } from './setting-levels.ts'
 import { alteredDefaults, namesDefault, requestedDefaults, withPinnedDefaults } from './topic-defaults.ts'
 import { checkTopicConfigs } from './topic-plans.ts'
 
@@ -113,10 +110,9 @@ function alterTopic(
   checkMirror(own, configs)
   checkDiskless(own, configs)
   checkTiering(effective, new TopicConfig(config, configs))
-  checkSettingLevels(image, { before: own, after: configs, keyOf })
   checkInternalPolicy(topic.name, { before: own, after: configs }, config)
   const { id, name, revision, partitions } = topic
-  const isEnabling = isTieringWanted(configs) && !isTieringWanted(own) && hasHistory(image.features)
+  const isEnabling = isTieringWanted(configs) && !isTieringWanted(own)
   const value = encodeTopic({
     name,
     configs: withPinnedDefaults(topic, alteration),
@@ -139,7 +135,6 @@ function alterResource(image: MetadataImage, command: AlterConfig, config: Broke
   if (type === 'broker')
     checkValidation(image, { before: brokerWith(command, own, config), after: brokerWith(command, values, config) })
   if (sameValues(values, own)) return []
-  checkSettingLevels(image, { before: own, after: values, keyOf: KEY_OF[type] })
   const key = configDocumentKey(type, command.name)
   const ifRevision = [{ key, revision }]
   if (values.size === 0) return [{ ifRevision, puts: [], deletes: [key] }]
@@ -175,24 +170,11 @@ function checkLink(image: MetadataImage, name: string, values: Values): void {
   if (wrongName !== null) throw new ProtocolError('INVALID_REQUEST', `Invalid link name "${name}": ${wrongName}`)
   const problem = values.size === 0 ? null : linkConfigProblem(values)
   if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
-  if (values.size > 0) {
-    checkLevel(image)
-    return
-  }
+  if (values.size > 0) return
   const mirror = image.topicsById.values().find(({ configs }) => configs.get('mirror.link') === name)
   if (mirror === undefined) return
   const advice = 'promote or delete the topics of the link first'
   throw new ProtocolError('INVALID_REQUEST', `The topic "${mirror.name}" is still mirrored by this link: ${advice}`)
-}
-
-function checkLevel({ features }: MetadataImage): void {
-  const level = levelForLinks(features)
-  if (level === null) return
-  const advice = `Upgrade all brokers, then run: ottla cluster features --set ${level}`
-  throw new ProtocolError(
-    'UNSUPPORTED_VERSION',
-    `Cluster links require a higher feature level in this cluster. ${advice}`,
-  )
 }
 
 /** A topic can become a mirror only at its creation, and keeps its source until it is promoted. */

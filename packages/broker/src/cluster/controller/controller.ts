@@ -16,7 +16,6 @@ import type { BrokerConfig } from '@ottla/config'
 import {
   type ChangeSet,
   type CommitOutcome,
-  hasHistory,
   type MetadataImage,
   type MetadataStore,
   type MetadataWatcher,
@@ -244,13 +243,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planProducerIds(image, this.#options.clock.wallMs()))
   }
 
-  /**
-   * Commits nothing but the next position of the history, which no backup has yet. Does nothing below level 5 of
-   * `ottla.metadata`.
-   */
+  /** Commits nothing but the next position of the history, which no backup has yet. */
   advanceHistory(): Promise<Outcome<null>> {
     const empty = { ifRevision: [], puts: [], deletes: [] }
-    return this.#operateOne(({ features }) => ({ sets: hasHistory(features) ? [empty] : [], success: null }))
+    return this.#operateOne(() => ({ sets: [empty], success: null }))
   }
 
   electLeaders(elections: ElectLeaders): Promise<Outcome<ElectedPartition[]>> {

@@ -133,14 +133,11 @@ test('importing a log raises the leader epoch above the log’s epochs, and leav
   )
 })
 
-test('a sole candidate whose log is damaged is no candidate, and is recorded if all brokers can read that', () => {
-  for (const level of [4, 5]) {
-    const plain = clusterImage([{ isr: [1] }])
-    const image = { ...plain, features: { ...plain.features, levels: new Map([['ottla.metadata', level]]) } }
-    const failed = { brokerId: 1, brokerEpoch: 11, logs: [log({ isLost: true, isDamaged: true })] }
-    const { leader, isr, damagedReplica } = partitionIn(written(image, planFailedLogs(image, failed, CONFIG).sets))
-    assert.deepEqual([leader, isr, damagedReplica], [NO_LEADER, [], level === 5 ? 1 : undefined])
-  }
+test('a sole candidate whose log is damaged is no candidate, and is recorded', () => {
+  const image = clusterImage([{ isr: [1] }])
+  const failed = { brokerId: 1, brokerEpoch: 11, logs: [log({ isLost: true, isDamaged: true })] }
+  const { leader, isr, damagedReplica } = partitionIn(written(image, planFailedLogs(image, failed, CONFIG).sets))
+  assert.deepEqual([leader, isr, damagedReplica], [NO_LEADER, [], 1])
 })
 
 const MIN_2 = { 'min.insync.replicas': '2' }
@@ -154,9 +151,6 @@ const COPY_EPOCH_MAX = 2 ** 31 - 1 - 1000
  * Broker 1 reports its log. Unless a row states otherwise, it leads in epoch 4, and the log has failed in that epoch.
  */
 const REPORTS: readonly [rule: string, Partial<PartitionImage>, Partial<FailedLog>, Cluster, ChangedFields][] = [
-  ['a moved log gives its leader a new epoch', {}, { isMoved: true }, {}, RENEWED],
-  ['a moved log changes nothing once the epoch is newer', {}, { isMoved: true, failedEpoch: 3 }, {}, {}],
-  ['a moved log of a follower changes nothing', { leader: 2 }, { isMoved: true }, {}, {}],
   [
     'a copied log of the current epoch skips 1000 epochs',
     {},

@@ -16,7 +16,7 @@
  */
 
 import type { BrokerConfig } from '@ottla/config'
-import { hasHistory, type MetadataImage, NO_LEADER, type PartitionImage } from '@ottla/metadata'
+import { type MetadataImage, NO_LEADER, type PartitionImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { Outcome } from '../commands/controller-client.ts'
 import type { FailedLog, FailedLogs } from '../commands/partition-commands.ts'
@@ -52,16 +52,8 @@ export function planFailedLogs(
       continue
     }
     if (partition.replicas.length === 1) continue
-    if (log.isMoved === true) {
-      const isDue = partition.leader === brokerId && partition.leaderEpoch <= log.failedEpoch
-      if (isDue) changes.set(topicId, changePartition(partition, { leader: 'renewed' }, rulesOf(topic)))
-      continue
-    }
     const isDamaged = log.isLost === true && log.isDamaged === true
-    const next = withoutLog(partition, { brokerId, ...log, isDamaged }, rulesOf(topic))
-    // Earlier versions cannot read a damaged replica. Without it, the partition waits for an operator.
-    const { damagedReplica, ...plain } = next
-    changes.set(topicId, damagedReplica === undefined || hasHistory(image.features) ? next : plain)
+    changes.set(topicId, withoutLog(partition, { brokerId, ...log, isDamaged }, rulesOf(topic)))
   }
   return { sets: changes.sets(), success: null }
 }

@@ -7,12 +7,9 @@ import {
   type ChangeSet,
   CONTROLLER_KEY,
   encodeController,
-  encodeFeatures,
   encodePartitions,
   encodeProducerIds,
   encodeTopic,
-  FEATURES_KEY,
-  METADATA_FEATURE,
   MetadataWatcher,
   PRODUCER_IDS_KEY,
   partitionsKey,
@@ -25,7 +22,6 @@ import { MetadataWriter } from './metadata-writer.ts'
 
 const put = (key: string, value: string): ChangeSet => ({ ifRevision: [], puts: [{ key, value }], deletes: [] })
 const CHANGE = put(PRODUCER_IDS_KEY, encodeProducerIds(7000))
-const level = (value: number) => put(FEATURES_KEY, encodeFeatures(new Map([[METADATA_FEATURE, value]])))
 
 async function elected(probes?: Probes) {
   const [store, timers, stop] = [new FlakyStore(), new FakeTime(), new AbortController()]
@@ -127,18 +123,16 @@ for (const [rule, prepare, forMs, result] of CATCH_UPS) {
   })
 }
 
-test('the history begins with the commit that raises the level, and has one entry for each term', async () => {
+test('the history has one entry for each term', async () => {
   const { store, epoch, watcher, writer, within } = await elected()
   const positions: [counter: number, terms: number][] = []
   const commit = async (set: ChangeSet, term: number) => {
     await within(writer.commit(set, term))
     positions.push([watcher.image.history.counter, watcher.image.history.terms.length])
   }
-  for (const set of [level(4), CHANGE, level(5), CHANGE]) await commit(set, epoch)
+  for (const set of [CHANGE, CHANGE]) await commit(set, epoch)
   await commit(CHANGE, await store.write({ [CONTROLLER_KEY]: encodeController(1) }))
   assert.deepEqual(positions, [
-    [0, 0],
-    [0, 0],
     [1, 1],
     [2, 1],
     [3, 2],
@@ -160,7 +154,7 @@ test('controllers keep the revision since which elections are marked, and renew 
     await within(writer.commit(CHANGE, term))
     return term
   }
-  await within(writer.commit(level(5), epoch))
+  await within(writer.commit(CHANGE, epoch))
   await store.write({
     [partitionsKey(TOPIC_ID, 0)]: encodePartitions([partitionIn(clusterImage([{}]), 0)]),
     [topicKey(TOPIC_ID)]: encodeTopic({ name: 't', partitionCount: 1, configs: new Map() }),
@@ -177,7 +171,7 @@ test('controllers keep the revision since which elections are marked, and renew 
 
 test('a commit from a lagging image conflicts, so that no position of the history is used twice', async () => {
   const { store, epoch, watcher, writer, within } = await elected()
-  await within(writer.commit(level(5), epoch))
+  await within(writer.commit(CHANGE, epoch))
   const resume = store.pauseWatch()
   store.faults.nextCommit = 'unknown, applied'
   await within(writer.commit(CHANGE, epoch))

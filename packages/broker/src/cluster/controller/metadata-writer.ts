@@ -16,10 +16,7 @@ import {
   type ChangeSet,
   CONTROLLER_KEY,
   type CommitOutcome,
-  decodeFeatures,
-  FEATURES_KEY,
   HISTORY_REVISIONS_MAX,
-  hasHistory,
   type MetadataStore,
   type MetadataWatcher,
   newUuid,
@@ -109,12 +106,9 @@ export class MetadataWriter {
     }
   }
 
-  /** The history begins with the commit that raises the feature level. */
   #withHistory(set: ChangeSet, epoch: number): ChangeSet {
     const { watcher, random } = this.#options
-    const { features, history, topicsById, revision } = watcher.image
-    const changed = set.puts.find(({ key }) => key === FEATURES_KEY)
-    if (!hasHistory(changed === undefined ? features : { levels: decodeFeatures(changed.value) })) return set
+    const { history, topicsById, revision } = watcher.image
     if (this.#term?.epoch !== epoch) this.#term = { epoch, id: newUuid(random) }
     // Without topics, no earlier election matters. A new cluster thus starts in lineage 0, which brokers need not
     // record.

@@ -160,13 +160,3 @@ test('a broker whose log directories are all cordoned gets no new replicas', () 
   const openAgain = cordoned({ dynamic: { 2: '' }, inFile: [2] })
   assert.equal(created(openAgain, { replicationFactor: 3 })[0]!.replicas.length, 3)
 })
-
-test('a topic is created only at the level that its settings need', () => {
-  const configs = [{ name: 'confluent.key.schema.validation', value: 'true' }]
-  const command = { name: 'new', partitionCount: 1, replicationFactor: 1, assignments: [], configs }
-  const at = (level: number) => clusterImage([{}], { levels: { 'ottla.metadata': level } })
-  const [rejected] = planCreateTopics(at(2), [command], CONTEXT)
-  assert.ok(rejected instanceof ProtocolError)
-  assert.match(rejected.message, /^Cannot set confluent.key.schema.validation: .* --set ottla.metadata=3$/)
-  assert.equal(created(at(3), command).length, 1)
-})

@@ -9,7 +9,6 @@ import {
   type BrokerConfig,
   isTieringWanted,
   parseAttachment,
-  TOPIC_KEYS,
   topicConfigProblem,
   VALUE_LENGTH_MAX,
 } from '@ottla/config'
@@ -47,7 +46,6 @@ import { createdPartition, replicationFactorOf } from './partition-change.ts'
 import { electionRules } from './partition-writes.ts'
 import { type PlacementRequest, placeableBrokers, placeReplicas } from './placement.ts'
 import { attempt, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
-import { checkSettingLevels } from './setting-levels.ts'
 import { namesDefault, requestedDefaults, storedDefaults } from './topic-defaults.ts'
 import { removalOf } from './topic-deletion-plans.ts'
 
@@ -121,7 +119,6 @@ function planCreateTopic(
   const configs = newConfigs({ ...command, configs: settings }, context.config)
   const attachment = attachmentOf(image, command, configs)
   checkLinkExists(image, configs)
-  checkSettingLevels(image, { before: new Map(), after: configs, keyOf: (name) => TOPIC_KEYS.get(name) })
   const isManual = command.assignments.length > 0
   const assignments = isManual ? manual(image, command) : automatic(image, command, context)
   const replicationFactor = assignments[0]!.length

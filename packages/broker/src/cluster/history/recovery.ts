@@ -274,7 +274,7 @@ function missingBrokers(ids: readonly number[], finding = 'may have the newest m
 function nothingToLoad({ clusterId, history }: Copy, options: RecoveryOptions): RecoveryError {
   if (clusterId !== '' && history.hold === null)
     return new RecoveryError(
-      'Cannot recover: this cluster is below level 5 of ottla.metadata, so its brokers keep no copy of the metadata',
+      'Cannot recover: this cluster is still below level 5 of ottla.metadata, so its brokers have no copy of the metadata',
     )
   return new RecoveryError(
     `Cannot recover: no broker has reported a copy of the metadata to ${nameOf(options)}. Check that their metadata.store is this URL, and start the brokers`,

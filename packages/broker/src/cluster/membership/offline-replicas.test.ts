@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { COMMIT_BYTES_MAX, type CommitRequest, type Lease, METADATA_FEATURE } from '@ottla/metadata'
+import { COMMIT_BYTES_MAX, type CommitRequest, type Lease } from '@ottla/metadata'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { OfflineReplicas, PUBLISHED_REPLICAS_MAX } from './offline-replicas.ts'
 
 function fixture(count: number, { epochLag = 0, isLive = true } = {}) {
-  const image = clusterImage([], { levels: { [METADATA_FEATURE]: 6 } })
+  const image = clusterImage([])
   const [commits, logger] = [[] as CommitRequest[], new MemoryLogger()]
   const replicas = new OfflineReplicas({
     brokerId: 1,

@@ -9,11 +9,9 @@ import { getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import {
   encodeOfflineReplicas,
-  levelToRaise,
   type MetadataImage,
   type MetadataStore,
   offlineReplicasKey,
-  SECURITY_LEVEL,
   type Uuid,
 } from '@ottla/metadata'
 import type { LeasedSession } from './broker-session.ts'
@@ -49,9 +47,9 @@ export class OfflineReplicas {
    */
   async publish(): Promise<void> {
     const { brokerId, store, image, session, logger } = this.#options
-    const { features, brokers, offlineReplicas, revision } = image()
+    const { brokers, offlineReplicas, revision } = image()
     const { epoch, lease } = session
-    const mayWrite = levelToRaise(features, SECURITY_LEVEL) === null && brokers.get(brokerId)?.epoch === epoch
+    const mayWrite = brokers.get(brokerId)?.epoch === epoch
     if (this.#isWriting || !mayWrite || lease?.isLive() !== true) return
     const impaired = this.#options.impaired()
     const stored = offlineReplicas.get(brokerId)

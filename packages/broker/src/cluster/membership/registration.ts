@@ -30,6 +30,7 @@ import {
   sessionKey,
   type Uuid,
 } from '@ottla/metadata'
+import { oldBrokersError, runningOldBrokers } from '../../legacy/metadata-levels.ts'
 import type { RegisterBroker } from '../commands/controller-client.ts'
 import { planAdvertise, planRegisterBroker, planRetirement } from '../controller/broker-plans.ts'
 import type { LeasedSession } from './broker-session.ts'
@@ -112,13 +113,17 @@ export class Registration implements AsyncDisposable {
     this.#stop.signal.addEventListener('abort', () => this.#suspension?.resolve())
   }
 
-  /** Resolves once this broker's own image contains the registration. Rejects with DuplicateBrokerError. */
+  /**
+   * Resolves once this broker's own image contains the registration. Rejects with DuplicateBrokerError or
+   * UnsupportedFeatureError.
+   */
   static async register(options: RegistrationOptions): Promise<Registration> {
     const { watcher, broker, newClusterId } = options
     await endPredecessor(options)
     for (;;) {
       await untilIdIsFree(options)
       await untilAddressIsFree(options)
+      await untilOldBrokersAreGone(options)
       const plan = planRegisterBroker(watcher.image, broker, { newClusterId })
       const outcome = await settled({ ...options, signal: new AbortController().signal }, plan)
       const registered = registrationOf(watcher.image, broker)
@@ -449,6 +454,17 @@ async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
   await untilSessionEnds(options, isFree, () => duplicate(broker.id))
 }
 
+/** The sessions of brokers that were killed for the upgrade end by themselves. */
+async function untilOldBrokersAreGone(options: RegistrationOptions): Promise<void> {
+  const running = (): number[] => runningOldBrokers(options.watcher.image, options.broker.features)
+  if (running().length === 0) return
+  await untilSessionEnds(
+    options,
+    () => running().length === 0,
+    () => oldBrokersError(running()),
+  )
+}
+
 /**
  * Waits until no other live broker advertises this broker's address. If two brokers advertise the same address, clients
  * and brokers reach only one of them. This happens if brokers on several machines advertise `localhost`.
@@ -492,7 +508,7 @@ function holderOfAddress(
 async function untilSessionEnds(
   { watcher, timers, sessionMs }: RegistrationOptions,
   isFree: (image: MetadataImage) => boolean,
-  timeoutError: () => DuplicateBrokerError,
+  timeoutError: () => Error,
 ): Promise<void> {
   const onTimeout = (): never => {
     throw timeoutError()

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type BrokerConfig, loadConfig } from '@ottla/config'
-import { emptyImage, METADATA_FEATURE } from '@ottla/metadata'
 import type { Acl } from '@ottla/protocol'
 import { errorCode, ProtocolError } from '@ottla/protocol'
 import { tokenHmac } from '../../security/sasl/scram-credential-lookup.ts'
@@ -95,17 +94,15 @@ test('the type of a principal ends at its first colon', () => {
   assert.deepEqual(principalParts('User:a:b'), { principalType: 'User', principalName: 'a:b' })
 })
 
-for (const [groups, principal, level, isAllowed] of [
-  [[], 'Group:a', 6, true],
-  [['Group:b'], 'User:a', 5, false],
-  [null, 'User:a', 6, true],
-  [null, 'Group:a', 5, true],
-  [null, 'Group:a', 6, false],
+for (const [groups, principal, isAllowed] of [
+  [[], 'Group:a', true],
+  [['Group:b'], 'User:a', false],
+  [null, 'User:a', true],
+  [null, 'Group:a', false],
 ] as const) {
-  test(`a user with the groups ${JSON.stringify(groups)} ${isAllowed ? 'gets a' : 'gets no'} token at level ${level}, with an ACL of ${principal}`, () => {
-    const features = { ...emptyImage.features, levels: new Map([[METADATA_FEATURE, level]]) }
+  test(`a user with the groups ${JSON.stringify(groups)} ${isAllowed ? 'gets a' : 'gets no'} token, with an ACL of ${principal}`, () => {
     const acls = new Map(['User:b', principal].map((one) => [one, { principal: one } as Acl]))
-    const check = () => checkKeepsGroups({ groups: groups && new Set(groups) }, { features, acls })
+    const check = () => checkKeepsGroups({ groups: groups && new Set(groups) }, { acls })
     if (isAllowed) assert.doesNotThrow(check)
     else assert.throws(check, { error: 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED' })
   })

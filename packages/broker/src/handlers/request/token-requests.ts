@@ -5,7 +5,6 @@ import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
 import { type ErrorName, errorCode, isGroupPrincipal, ProtocolError } from '@ottla/protocol'
 import type { AlterToken } from '../../cluster/commands/controller-client.ts'
-import { appliesGroups } from '../../security/group-acls.ts'
 import { tokenHmac, tokenSecretKey } from '../../security/sasl/scram-credential-lookup.ts'
 import type { BrokerParts } from './broker-parts.ts'
 import { ANONYMOUS } from './client-identity.ts'
@@ -48,14 +47,9 @@ export function checkTokenClient(context: RequestContext, config: BrokerConfig):
  * of its own. Such a token cannot carry them, because it outlives the identity provider's token, and without them it
  * would escape their DENY ACLs.
  */
-export function checkKeepsGroups(
-  { groups }: Pick<RequestContext, 'groups'>,
-  image: Pick<MetadataImage, 'acls' | 'features'>,
-): void {
+export function checkKeepsGroups({ groups }: Pick<RequestContext, 'groups'>, image: Pick<MetadataImage, 'acls'>): void {
   const mayHaveGroups =
-    groups === null
-      ? appliesGroups(image) && image.acls.values().some(({ principal }) => isGroupPrincipal(principal))
-      : groups.size > 0
+    groups === null ? image.acls.values().some(({ principal }) => isGroupPrincipal(principal)) : groups.size > 0
   if (mayHaveGroups) {
     throw new ProtocolError(
       'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED',

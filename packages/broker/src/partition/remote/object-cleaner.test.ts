@@ -34,7 +34,6 @@ interface Case {
   readonly orphans?: readonly string[]
   /** The random part of the name that the uploader will reuse. */
   readonly retried?: string
-  readonly hasTierIds?: boolean
   readonly laterMs?: number
   /** Whether all objects are older than three days. */
   readonly isAged?: boolean
@@ -48,7 +47,7 @@ interface Case {
 /**
  * Cleans a partition that was clean before. Returns the writes, deletions and failures, and a `scan` for the listings.
  */
-async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [], ...given }: Case): Promise<string> {
+async function cleanup({ segments = 3, retried, orphans = [], ...given }: Case): Promise<string> {
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, {
     leaderEpoch: 2,
@@ -65,7 +64,6 @@ async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [],
   fixture.time.stall(given.laterMs ?? 0)
   if (given.isAged) fixture.time.jumpWall(2 ** 41)
   Object.assign(partition, given.partition)
-  Object.assign(remote.parts, { hasTierIds: () => hasTierIds })
   const fail = failing(...(given.fails ?? ['none']))
   const steps = recordRequests(objects, (request) => {
     if (request === given.deposedAt) Object.assign(partition, { isLeader: false })
@@ -122,11 +120,6 @@ const CASES: [rule: string, Case, expected: string][] = [
     'frees all of an abandoned folder',
     { partition: UNTIERED, fails: ['put', 'full', 'full'] },
     'put, delete 0 1 2, put, full',
-  ],
-  [
-    'frees only the start of a folder that may be reused',
-    { partition: UNTIERED, hasTierIds: false, fails: ['put', 'full', 'full'] },
-    'put, delete 0, put, full',
   ],
   [
     'frees nothing if a takeover is denied',

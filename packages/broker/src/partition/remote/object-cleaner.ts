@@ -113,7 +113,7 @@ export class ObjectCleaner {
   async #freeSpace(): Promise<void> {
     const { logStartOffset, leaderRole, rules } = this.#remote.partition
     // No replica needs a folder in which tiering is never enabled again.
-    const isAbandoned = rules.remote === null && this.#remote.parts.hasTierIds()
+    const isAbandoned = rules.remote === null
     const offset = isAbandoned ? Infinity : Math.min(logStartOffset, leaderRole?.lowWatermark ?? -1)
     await this.#delete(namesBelow(this.#remote.foundSegments ?? [], offset))
     await this.#remote.segments()

@@ -5,7 +5,7 @@ import type { ObjectPart, ObjectRange } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
-import { hasHistory, hasManifestPages, type MetadataImage } from '@ottla/metadata'
+import type { MetadataImage } from '@ottla/metadata'
 import type { BlockPool } from '@ottla/storage'
 import type { DeletedObjects, PrefetchOptions, ReadObject } from '@ottla/storage/diskless'
 import { CACHED_MS_MAX, ObjectChunks, OpenedSegment, type RemoteSegment, type TimedStore } from '@ottla/storage/remote'
@@ -20,8 +20,6 @@ export interface RemoteParts extends WithProbes {
   /** Whether the bucket is known to belong to another history: see bucket-ownership.ts. */
   readonly isForeign: () => boolean
   readonly clusterId: () => string
-  /** Whether tiering that is enabled from now on gets a new folder: see `TopicImage.tierId`. */
-  readonly hasTierIds: () => boolean
   /** See manifest-objects.ts. */
   readonly segmentsPerPage: () => number
   readonly clock: Clock
@@ -61,7 +59,7 @@ export interface RemotePartsOptions
   readonly openSegments: BlockPool
   readonly cacheBytesMax: number
   readonly config: () => BrokerConfig
-  readonly image: () => Pick<MetadataImage, 'clusterId' | 'features'>
+  readonly image: () => Pick<MetadataImage, 'clusterId'>
   /** See shared-objects.ts. */
   readonly shared: {
     readonly chunk: (key: string, range: Omit<ObjectRange, 'signal'>) => Promise<Pick<ObjectPart, 'content'>>
@@ -94,9 +92,7 @@ export function makeRemoteParts(options: RemotePartsOptions): RemoteParts {
     distrustShared: () => shared.dropCache(),
     deletedShared: shared.deleted,
     clusterId: () => image().clusterId,
-    hasTierIds: () => hasHistory(image().features),
-    segmentsPerPage: () =>
-      hasManifestPages(image().features) ? config().int('internal.remote.log.chapter.segments') : Infinity,
+    segmentsPerPage: () => config().int('internal.remote.log.chapter.segments'),
     copyQuota: new ReplicationQuota(),
     fetchQuota: new ReplicationQuota(),
     mergeIntervalMs: () => config().int('diskless.merge.interval.ms'),

@@ -11,7 +11,7 @@
  *
  * The lineage is a number that changes whenever the cluster may lose committed records that an absent broker still has:
  * at a recovery of the metadata, at an unclean election, and after the term of a controller that does not mark such
- * elections. It is unknown during that term, and below level 5 of `ottla.metadata`, where there is no history.
+ * elections. It is unknown during that term.
  */
 import { isAlive, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 

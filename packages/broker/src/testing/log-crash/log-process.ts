@@ -13,7 +13,7 @@ import type { Timers } from '@ottla/base/time'
 import { OpenSegments, TailBudget } from '@ottla/storage'
 // Loads the journal before simulated time begins.
 import '@ottla/storage/testing/log-fixture.ts'
-import { emptyImage, METADATA_FEATURE, type TopicImage } from '@ottla/metadata'
+import { emptyImage, type TopicImage } from '@ottla/metadata'
 import { type IgnoredSync, ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { Partitions } from '../../partition/partitions.ts'
@@ -264,8 +264,7 @@ export class LogProcess {
       topicsById: new Map(images.map((image) => [image.id, image])),
       topicsByName: new Map(images.map((image) => [image.name, image])),
     }
-    const features = { ...emptyImage.features, levels: new Map([[METADATA_FEATURE, 5]]) }
-    this.partitions.publish({ ...emptyImage, ...topics, features, configs: new Map() }, this.#config)
+    this.partitions.publish({ ...emptyImage, ...topics, configs: new Map() }, this.#config)
   }
 
   find(model: LogModel): Partition {

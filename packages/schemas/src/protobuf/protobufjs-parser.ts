@@ -1,9 +1,9 @@
 /**
- * Reads a `.proto` file with the parser of protobufjs, as Ottla 0.2.0 did for all files. It accepts some texts that
- * protoc and Ottla's parser reject, which other registries may hold.
+ * Reads a `.proto` file with the parser of protobufjs. It accepts some texts that protoc and Ottla's parser reject,
+ * which other registries may hold.
  */
 import protobuf from 'protobufjs'
-import type { AddedFile } from '../protobuf/protobuf-file.ts'
+import type { AddedFile } from './protobuf-file.ts'
 
 export function addFileLeniently(root: protobuf.Root, text: string, filename: string): AddedFile {
   // protobufjs copies this name to each declaration, and then resets it.

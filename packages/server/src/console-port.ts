@@ -1,6 +1,4 @@
-/**
- * Serves the console on a loopback port of its own, its address in earlier releases. Today the client port serves it.
- */
+/** Serves the console also on a loopback port of its own, which a local browser reaches without TLS or a user. */
 import { type Connection, NetworkError, NodeNetwork } from '@ottla/base/network'
 import { BrowserConnections, type HttpServices, type StartOptions } from '@ottla/broker/options'
 
