@@ -349,6 +349,16 @@ tests:
           - { labels: '{alertname="OttlaGroupRecordsExpired",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaGroupUnsubscribed",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaGroupVeryLate",severity="page",consumergroup="wavering"}', value: 1 }
+  - name: a group that cannot read gets a ticket, unless that ends within minutes
+    interval: 1m
+    input_series:
+      - { series: 'ottla_problem{kind="group-removal-loop",subject="billing"}', values: '1x15' }
+      - { series: 'ottla_problem{kind="group-unassigned",subject="new-topic"}', values: '1x5 stale' }
+    promql_expr_test:
+      - expr: count by (alertname, subject) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="OttlaGroupCannotRead",subject="billing"}', value: 1 }
   - name: a slow disk is one alert, with its directory and its fsync time
     interval: 15s
     input_series:

@@ -136,6 +136,12 @@ export interface ProblemValues {
   readonly expired?: number
   /** Set if no member of the group consumes the topic. */
   readonly unsubscribed?: true
+  /** Set if the topic is not assigned to the members that subscribe to it. */
+  readonly unassigned?: true
+  /** The transactional id, or else the producer id, of the transaction at which the group waits. */
+  readonly transaction?: string
+  /** The client id of a member that is removed again and again. */
+  readonly removed?: string
 }
 
 /** The rates per second over the last few seconds. A rate is null until it has been measured. */
@@ -342,6 +348,12 @@ export interface GroupSummary {
   readonly expired?: readonly { readonly topic: string; readonly offsets: number }[]
   /** The topics with old records that no member of the running group consumes. Absent if there are none. */
   readonly unsubscribed?: readonly string[]
+  /** The subscribed topics that are not assigned to their subscribers. Absent if there are none. */
+  readonly unassigned?: readonly string[]
+  /** The oldest open transaction at which the group waits. Absent if there is none. */
+  readonly blockedBy?: BlockingTransaction
+  /** Set while members are removed again and again, and the group makes no progress. It names the last of them. */
+  readonly removalLoop?: { readonly clientId: string; readonly lastMs: number }
 }
 
 /**
@@ -555,18 +567,80 @@ export interface AuditAcl {
   readonly host: string
 }
 
-/** The clients that have recently written or read records, or were denied, as the brokers remember them. */
-export interface ClientList {
-  /** False for Apache Kafka and for Ottla before 1.1, which do not report their clients. */
+/** How far back a list of what the brokers remember reaches. */
+export interface Completeness {
+  /** False for Apache Kafka, and for releases of Ottla that do not keep this list. */
   readonly isReported: boolean
-  /** Sorted by principal, client id and address. */
-  readonly clients: readonly ClientSummary[]
-  /** Each client that was active after this time is listed. Null if a broker has not reported its clients. */
+  /** Everything after this time is listed. Null if a broker has not answered. */
   readonly completeSinceMs: number | null
   /** Why the list reaches back less than a week, or is incomplete. The most severe reason is first. */
   readonly gaps: readonly ClientGap[]
   /** Whether the list omits topics that the caller may not describe. */
   readonly hasHiddenTopics: boolean
+}
+
+/** The clients that have recently written or read records, or were denied, as the brokers remember them. */
+export interface ClientList extends Completeness {
+  /** Sorted by principal, client id and address. */
+  readonly clients: readonly ClientSummary[]
+}
+
+/** `GET /groups/NAME/events`: why a group has rebalanced, repeated or skipped records, as the brokers remember it. */
+export interface EventList extends Completeness {
+  /** The most recent is first. */
+  readonly events: readonly RecentEvent[]
+}
+
+/** Stands for `count` similar events, and has the details of the last. Texts are cut after 256 characters. */
+export interface RecentEvent {
+  /** Such as `session-expired`, as in the names of the log events `group.*` and `transaction.*`. */
+  readonly cause: string
+  readonly count: number
+  readonly firstMs: number
+  readonly lastMs: number
+  /** True if it only counts the older events of its cause. */
+  readonly isSummary: boolean
+  /** The user whose request has caused it. */
+  readonly principal: string | null
+  /** At most three. */
+  readonly clients: readonly EventClient[]
+  readonly hasMoreClients: boolean
+  /** The client that was replaced, or that has removed a member. */
+  readonly other: EventClient | null
+  readonly instanceId: string | null
+  /** The client's own words, or the details of a rejection. */
+  readonly reason: string | null
+  /** Kafka's name of the error that the client received. */
+  readonly error: string | null
+  readonly timeoutMs: number | null
+  /** At most three of `partitionCount`. Without a partition, it is a whole topic. */
+  readonly partitions: readonly {
+    readonly topic: string
+    readonly partition: number | null
+    readonly fromOffset: number | null
+    readonly toOffset: number | null
+  }[]
+  readonly partitionCount: number
+  /** With `records-missed`, the number of offsets that were deleted unread. */
+  readonly offsets: number
+}
+
+export interface EventClient {
+  readonly clientId: string
+  readonly address: string
+}
+
+/** An open transaction, which keeps `read_committed` consumers at `offset`, the partition's last stable offset. */
+export interface BlockingTransaction {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  /** Null if no coordinator knows the transaction, or if the caller may not describe it. */
+  readonly transactionalId: string | null
+  readonly producerId: number
+  /** Without a transactional id, the timestamp of its last record. */
+  readonly startMs: number
+  readonly timeoutMs: number | null
 }
 
 export interface ClientGap {
@@ -597,6 +671,8 @@ export interface ClientSummary {
   readonly errors: readonly ClientError[]
   /** Null if no quota has delayed it. `lastMs` is the time of the last delay, and `delayMs` its length. */
   readonly throttling: { readonly requests: number; readonly lastMs: number; readonly delayMs: number } | null
+  /** When a broker last closed one of its connections because of `connections.max.idle.ms`. Absent if none has. */
+  readonly closedIdleMs?: number
 }
 
 export interface ClientActivity extends ClientTotals {

@@ -109,7 +109,7 @@ export const BALANCER: ServiceEntry = {
 export const HEALTH: ServiceEntry = {
   name: 'health',
   path: '',
-  owns: { cluster: '*', topic: '*', group: '*', operations: 'describe,describeConfigs,read' },
+  owns: { cluster: '*', topic: '*', group: '*', transactionalId: '*', operations: 'describe,describeConfigs,read' },
   load: () => import('./host/health-service.ts'),
 }
 

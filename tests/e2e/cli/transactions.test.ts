@@ -79,7 +79,7 @@ test('transactions are listed by state, age and pattern, and described with thei
   assert.deepEqual(await ids('--state', 'Empty'), [])
   assert.deepEqual(await ids('--older-than', 'PT1H'), [])
   const text = await ottla(['transaction', 'describe', 'billing-1'])
-  assert.match(text, /state: +Ongoing\n[\s\S]*timeout: +\d+ s\n[\s\S]*billed +0\n$/)
+  assert.match(text, /state: +Ongoing\n[\s\S]*timeout: +\d+ s\n[\s\S]*billed +0\nNo event was seen/)
   await transaction.end()
   const [described] = JSON.parse(await ottla(['transaction', 'describe', 'billing-1', '--json']))
   assert.match(described.state, /Commit$/)

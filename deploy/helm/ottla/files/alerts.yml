@@ -263,6 +263,15 @@ groups:
           summary: "Group {{ $labels.subject }} has offsets for a topic that none of its members consumes"
           action: Start the missing consumers. If the group has left the topic, run "ottla group delete-offsets".
           runbook: docs/reference/problems.md#a-group-has-left-a-topic
+      - alert: OttlaGroupCannotRead
+        expr: >-
+          max by (job, subject, kind) (last_over_time(ottla_problem{kind=~"group-unassigned|group-removal-loop|group-blocked"}[2m]))
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Group {{ $labels.subject }} cannot read its records ({{ $labels.kind }})"
+          action: Run "ottla group describe" for the topic, the member or the transaction.
+          runbook: docs/reference/problems.md#a-group-cannot-read
       - alert: OttlaHealthUnknown
         expr: max by (job, part) (ottla_health_unknown) > 0
         for: 10m

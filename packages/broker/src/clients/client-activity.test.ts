@@ -9,7 +9,8 @@ import { PartitionMap } from '../partition/partition-map.ts'
 import { contextOf } from '../testing/admin-fixture.ts'
 import { batchOf } from '../testing/broker-fixture.ts'
 import { CLIENT_ENTRIES_MAX, ClientActivity } from './client-activity.ts'
-import { RETENTION_MS, type Role } from './client-table.ts'
+import type { Role } from './client-table.ts'
+import { RETENTION_MS } from './fair-entries.ts'
 
 const TOPIC = { name: 't', id: 'id', partitions: [{ replicas: [1, 2] }, { replicas: [1] }] } as unknown as TopicImage
 const IMAGE = { topicsById: new Map([['id', TOPIC]]) } as unknown as MetadataImage

@@ -36,6 +36,7 @@ export interface ClientActivityOptions {
   readonly entriesMax?: number
   /** Whether the broker has an authorizer. Without one, other brokers need not prove that they are brokers. */
   readonly controlsAccess?: boolean
+  readonly onOutOfRange?: SharedActivity['onOutOfRange']
 }
 
 /** The identity that a connection had at its last request. */
@@ -50,6 +51,7 @@ export class ClientActivity implements SharedActivity {
   readonly table: ClientTable
   readonly image: () => MetadataImage
   readonly unsafeWrites = [new Counter(), new Counter()] as const
+  readonly onOutOfRange: SharedActivity['onOutOfRange']
   readonly startedMs: number
   /** The broker that was last unregistered. What it remembered is lost. */
   removedBroker: { readonly id: number; readonly atMs: number } | null = null
@@ -61,6 +63,7 @@ export class ClientActivity implements SharedActivity {
     this.#options = options
     this.table = new ClientTable(options.entriesMax ?? CLIENT_ENTRIES_MAX)
     this.image = options.image
+    this.onOutOfRange = options.onOutOfRange
     this.startedMs = options.clock.monotonicMs()
   }
 
@@ -71,6 +74,10 @@ export class ClientActivity implements SharedActivity {
     const { activity } = known !== undefined && isSameSender(known, sender) ? known : this.#identify(sender)
     if (activity !== null) activity.nowMs = sender.receivedMs
     return activity
+  }
+
+  closesIdle(connectionId: number): void {
+    this.#connections.get(connectionId)?.activity?.closesIdle(this.#options.clock.monotonicMs())
   }
 
   publish({ brokers }: Pick<MetadataImage, 'brokers'>): void {

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { eachWalk } from '@ottla/base/testing/walk.ts'
-import { ClientTable, RETENTION_MS } from './client-table.ts'
+import { ClientTable } from './client-table.ts'
+import { RETENTION_MS } from './fair-entries.ts'
 
 const ENTRIES_MAX = 6
 const READ = { kind: 'read' } as const

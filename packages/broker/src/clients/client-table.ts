@@ -1,26 +1,14 @@
 /**
  * The bounded table of what clients have done on this broker. It has one entry for each client, role and topic, and
- * decides which entries to drop. It knows nothing of requests.
- *
- * Invariant: an entry that was used after `evictedMs`, and within `RETENTION_MS`, is in the table.
- *
- * A full table evicts the least recently used entry of the user that has the most entries. With room for 6, and the
- * users ann (2 entries) and bob (4), each new entry of bob replaces one of his own. The next entry of ann replaces one
- * of bob's too. So a user never loses an entry to a user that has more.
+ * knows nothing of requests. `fair-entries.ts` decides which entries to drop.
  */
 import { hash } from 'node:crypto'
-import { DAY_MS } from '@ottla/base/time'
-import { EvictionOrder, type RankedUser } from './eviction-order.ts'
+import { FairEntries, isExpired, type User } from './fair-entries.ts'
 
-export const RETENTION_MS = 7 * DAY_MS
 /** A rate is the average of the current window and the one before it. */
 const RATE_WINDOW_MS = 10_000
 /** A shorter span would turn a client's first batch into an enormous rate. */
 const RATE_SPAN_MS_MIN = 1_000
-/** The minimum interval at which additions look for expired entries, because that visits every user. */
-const EXPIRY_INTERVAL_MS = 60_000
-/** The expired entries that one pass removes. A whole table would take 50 ms, a week after a flood. */
-const EXPIRY_ENTRIES_MAX = 2_000
 
 /** What distinguishes one client from another. The caller limits the length of each text. */
 export interface ClientName {
@@ -47,46 +35,19 @@ export interface Moment {
   readonly nowMs: number
 }
 
-/** The entries of one principal, in a list from the least to the most recently used. */
-class User implements RankedUser {
-  size = 0
-  place = -1
-  placedMs = 0
-  oldest: Entry | null = null
-  newest: Entry | null = null
-
-  append(entry: Entry): void {
-    entry.older = this.newest
-    if (this.newest === null) this.oldest = entry
-    else this.newest.newer = entry
-    this.newest = entry
-    this.size++
-  }
-
-  remove(entry: Entry): void {
-    const { older, newer } = entry
-    if (older === null) this.oldest = newer
-    else older.newer = newer
-    if (newer === null) this.newest = older
-    else newer.older = older
-    entry.older = null
-    entry.newer = null
-    this.size--
-  }
-}
-
 export class KnownClient {
   readonly key: string
   readonly name: ClientName
-  readonly user: User
+  readonly user: User<Entry>
   /** The entries by role and topic. It is empty once the table has dropped the client. */
   readonly roles = new Map<RoleOrGroup, Map<string, Entry>>()
   connections = 0
   throttledRequests = 0
   lastThrottleMs = 0
   throttledAtMs = Number.NEGATIVE_INFINITY
+  closedIdleAtMs = Number.NEGATIVE_INFINITY
 
-  constructor(key: string, name: ClientName, user: User) {
+  constructor(key: string, name: ClientName, user: User<Entry>) {
     this.key = key
     this.name = name
     this.user = user
@@ -98,10 +59,7 @@ export class KnownClient {
     if (entry === undefined) return undefined
     // A long poll ends after later requests of the client's other connections.
     if (nowMs > entry.lastMs) entry.lastMs = nowMs
-    if (this.user.newest !== entry) {
-      this.user.remove(entry)
-      this.user.append(entry)
-    }
+    this.user.used(entry)
     return entry
   }
 }
@@ -138,6 +96,10 @@ export class Entry {
     this.lastMs = nowMs
   }
 
+  get user(): User<Entry> {
+    return this.client.user
+  }
+
   /** Counts bytes at the time of the last use. */
   add(bytes: number): void {
     const window = Math.floor(this.lastMs / RATE_WINDOW_MS)
@@ -161,76 +123,61 @@ export class Entry {
 }
 
 export class ClientTable {
-  readonly #entriesMax: number
-  readonly #users = new Map<string, User>()
-  readonly #evictionOrder = new EvictionOrder<User>()
+  readonly #fair: FairEntries<Entry>
   readonly #clients = new Map<string, KnownClient>()
   /** In the order of their serial numbers. */
   readonly #entries = new Set<Entry>()
   #lastSerial = 0
-  #expiredAtMs = Number.NEGATIVE_INFINITY
-  /** The latest time at which any evicted entry was used. */
-  evictedMs = Number.NEGATIVE_INFINITY
 
   constructor(entriesMax: number) {
-    this.#entriesMax = entriesMax
+    this.#fair = new FairEntries(entriesMax, (entry) => this.#forget(entry))
+  }
+
+  /** The latest time at which any evicted entry was used. */
+  get evictedMs(): number {
+    return this.#fair.evictedMs
   }
 
   /** Returns the entry, marked as used. Adds it if it is missing, which may evict another one. */
   findOrAdd(name: ClientName, { role, topic, nowMs }: EntryKey & Moment): Entry {
-    if (nowMs - this.#expiredAtMs >= EXPIRY_INTERVAL_MS) this.#expire(nowMs)
+    this.#fair.expireIfDue(nowMs)
     const client = this.#clientOf(name)
     const known = client.use(role, topic, { nowMs })
     if (known !== undefined) return known
     const entry = new Entry(client, { role, topic, serial: ++this.#lastSerial, nowMs })
     client.roles.set(role, (client.roles.get(role) ?? new Map<string, Entry>()).set(topic, entry))
-    client.user.append(entry)
-    this.#evictionOrder.update(client.user)
     this.#entries.add(entry)
-    if (this.#entries.size > this.#entriesMax) this.#evict()
+    this.#fair.add(entry)
     return entry
   }
 
   /** Yields the entries whose serial number is above `cursor`, in that order. */
   *after(cursor: number, { nowMs }: Moment): Generator<Entry, void, void> {
-    this.#expire(nowMs)
+    this.#fair.expire(nowMs)
     for (const entry of this.#entries) if (entry.serial > cursor && !isExpired(entry, nowMs)) yield entry
+  }
+
+  /** Returns the groups for which the client has read the topic. */
+  groupsOf(name: ClientName, topic: string): string[] {
+    const roles = [...(this.#clients.get(keyOf(name))?.roles ?? [])]
+    return roles.flatMap(([role, topics]) => (typeof role === 'string' && topics.has(topic) ? [role] : []))
   }
 
   #clientOf(name: ClientName): KnownClient {
     const key = keyOf(name)
     const known = this.#clients.get(key)
     if (known !== undefined) return known
-    const user = this.#users.get(name.principal) ?? new User()
-    const client = new KnownClient(key, name, user)
-    this.#users.set(name.principal, user)
+    const client = new KnownClient(key, name, this.#fair.userOf(name.principal))
     this.#clients.set(key, client)
     return client
   }
 
-  #evict(): void {
-    const entry = this.#evictionOrder.first().oldest!
-    this.evictedMs = Math.max(this.evictedMs, entry.lastMs)
-    this.#remove(entry)
-  }
-
-  #expire(nowMs: number): void {
-    this.#expiredAtMs = nowMs
-    let left = EXPIRY_ENTRIES_MAX
-    for (const user of this.#users.values()) {
-      while (user.oldest !== null && isExpired(user.oldest, nowMs) && left-- > 0) this.#remove(user.oldest)
-    }
-  }
-
-  #remove(entry: Entry): void {
+  #forget(entry: Entry): void {
     const { client, role, topic } = entry
     const topics = client.roles.get(role)!
     topics.delete(topic)
     if (topics.size === 0) client.roles.delete(role)
     if (client.roles.size === 0) this.#clients.delete(client.key)
-    client.user.remove(entry)
-    this.#evictionOrder.update(client.user)
-    if (client.user.size === 0) this.#users.delete(client.name.principal)
     this.#entries.delete(entry)
   }
 }
@@ -238,8 +185,4 @@ export class ClientTable {
 function keyOf({ principal, clientId, address, softwareName, softwareVersion }: ClientName): string {
   // The names themselves would double the memory of a client with long names.
   return hash('sha256', JSON.stringify([principal, clientId, address, softwareName, softwareVersion]), 'base64')
-}
-
-function isExpired({ lastMs }: Entry, nowMs: number): boolean {
-  return nowMs - lastMs > RETENTION_MS
 }

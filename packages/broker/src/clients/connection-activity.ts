@@ -4,9 +4,12 @@
  *
  * A client that is denied a topic neither writes nor reads it, so it gets only an error.
  */
+
 import { type Counter, truncatedText } from '@ottla/base'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
+import type { RequestOf } from '@ottla/protocol'
 import { errorCode } from '@ottla/protocol'
+import type { ReportOutOfRange } from '@ottla/protocol/apis/10072-report-out-of-range.ts'
 import { BATCH_OVERHEAD, batchAttributes, batchProducerId, isTransactional } from '@ottla/protocol/records'
 import type { ClientName, ClientTable, Entry, KnownClient, Role, RoleOrGroup } from './client-table.ts'
 
@@ -42,12 +45,15 @@ const ROUTINE_ERRORS: ReadonlySet<number> = new Set(
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 const UNKNOWN_PARTITION = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
 
+export type OutOfRangeFetch = RequestOf<typeof ReportOutOfRange>['fetches'][number]
+
 /** What all connections of a broker share. */
 export interface SharedActivity {
   readonly table: ClientTable
   readonly image: () => MetadataImage
   /** The accepted batches for replicated partitions, at the index `acks`, which is 0 or 1. */
   readonly unsafeWrites: readonly [Counter, Counter]
+  readonly onOutOfRange: ((fetch: OutOfRangeFetch) => void) | undefined
 }
 
 interface WrittenBatch {
@@ -62,6 +68,13 @@ interface WrittenBatch {
 interface FetchedTopic {
   readonly topicId: string
   readonly topicName: string
+}
+
+interface FetchedLog {
+  readonly topicName: string
+  readonly index: number
+  readonly logStartOffset: number
+  readonly logEndOffset: number
 }
 
 interface SessionTopics {
@@ -137,6 +150,14 @@ export class ConnectionActivity {
     if (code !== 0 && !isProbe) this.failed('Fetch', topic, code)
   }
 
+  /** Called when the leader of a partition answers a consumer with OFFSET_OUT_OF_RANGE. */
+  outOfRange(log: FetchedLog, offset: number): void {
+    const nearestOffset = Math.min(Math.max(offset, log.logStartOffset), log.logEndOffset)
+    // The error also stands for an unknown leader epoch, and some clients find their start with a negative offset.
+    if (offset === nearestOffset || offset < 0) return
+    this.#shared.onOutOfRange?.({ ...this.name, topic: log.topicName, partition: log.index, offset, nearestOffset })
+  }
+
   /** Called when a ShareFetch begins, with the partitions that it may read. */
   fetchesShared(groupId: string, partitions: readonly { readonly id: { readonly topicId: string } }[]): void {
     for (let i = 0; i < partitions.length; i++) {
@@ -176,6 +197,10 @@ export class ConnectionActivity {
     client.throttledRequests++
     client.lastThrottleMs = throttleMs
     client.throttledAtMs = this.nowMs
+  }
+
+  closesIdle(nowMs: number): void {
+    if (this.#client !== null) this.#client.closedIdleAtMs = nowMs
   }
 
   /** The connection no longer counts. A request that is still in flight is recorded nevertheless. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
-import { RETENTION_MS } from '../clients/client-table.ts'
+import { RETENTION_MS } from '../clients/fair-entries.ts'
 import { contextOf, type Denied } from '../testing/admin-fixture.ts'
 import { batchOf } from '../testing/broker-fixture.ts'
 import { IMAGE, LOGS, ORDERS, recordedClients, sender } from '../testing/client-activity-fixture.ts'
@@ -39,7 +39,14 @@ test('an entry has its client, its role, its traffic and its ages', async () => 
     hasHiddenTopics: false,
   })
   const name = { principal: 'User:ANONYMOUS', clientId: 'test', address: '127.0.0.1', softwareName: 'n' }
-  const client = { softwareVersion: '', connections: 1, throttledRequests: 1, lastThrottleMs: 70, throttleAgeMs: 400 }
+  const client = {
+    softwareVersion: '',
+    connections: 1,
+    throttledRequests: 1,
+    lastThrottleMs: 70,
+    throttleAgeMs: 400,
+    idleCloseAgeMs: -1,
+  }
   const role = { acks: 0, isIdempotent: false, isTransactional: false, isReplicated: false, groupId: '' }
   const traffic = { firstAgeMs: 400, lastAgeMs: 400, bytes: 0, bytesPerSecond: 0, lastErrorCode: 0, lastErrorApi: '' }
   const plain = { ...name, ...client, ...role, ...traffic }

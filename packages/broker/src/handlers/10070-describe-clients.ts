@@ -2,10 +2,11 @@
 
 import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
-import { type Entry, RETENTION_MS } from '../clients/client-table.ts'
+import type { Entry } from '../clients/client-table.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type Handler, type ServedApi, serve } from './request/handler.ts'
 import { mayOnCluster } from './request/permissions.ts'
+import { ageMs, rememberedSince } from './request/remembered-since.ts'
 
 /** The entries that one response authorizes and encodes, which takes a few milliseconds. */
 const PAGE_ENTRIES_MAX = 500
@@ -29,11 +30,7 @@ export function describeClients(parts: Parts): ServedApi<typeof DescribeClients>
     return {
       errorCode: 0,
       nextCursor: page.length < PAGE_ENTRIES_MAX ? -1 : page.at(-1)!.serial,
-      retentionMs: RETENTION_MS,
-      uptimeMs: ageMs(clients.startedMs, nowMs),
-      evictedAgeMs: ageMs(clients.table.evictedMs, nowMs),
-      removedBrokerId: clients.removedBroker?.id ?? -1,
-      removedAgeMs: ageMs(clients.removedBroker?.atMs ?? Number.NEGATIVE_INFINITY, nowMs),
+      ...rememberedSince(clients, { evictedMs: clients.table.evictedMs, nowMs }),
       hasHiddenTopics: visible.length < page.length,
       entries: visible.map((entry) => rowOf(parts, entry, nowMs)),
     }
@@ -55,6 +52,7 @@ function rowOf({ image }: Parts, entry: Entry, nowMs: number): Row {
     throttledRequests: client.throttledRequests,
     lastThrottleMs: client.lastThrottleMs,
     throttleAgeMs: ageMs(client.throttledAtMs, nowMs),
+    idleCloseAgeMs: ageMs(client.closedIdleAtMs, nowMs),
     kind: role?.kind ?? 'group',
     topic,
     firstAgeMs: ageMs(entry.firstMs, nowMs),
@@ -69,9 +67,4 @@ function rowOf({ image }: Parts, entry: Entry, nowMs: number): Row {
     lastErrorCode: entry.errorCode,
     lastErrorApi: entry.errorApi,
   }
-}
-
-/** Returns −1 for an event that has never happened. */
-function ageMs(atMs: number, nowMs: number): number {
-  return Number.isFinite(atMs) ? Math.max(0, Math.floor(nowMs - atMs)) : -1
 }

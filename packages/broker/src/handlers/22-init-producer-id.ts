@@ -9,6 +9,7 @@ import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from 
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
+import { senderOf } from './request/group-requests.ts'
 import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { mayOnCluster } from './request/permissions.ts'
 import { protocolErrorOf } from './request/reply-errors.ts'
@@ -31,7 +32,7 @@ export function initProducerId(parts: Parts): ServedApi<typeof InitProducerId> {
       if (request.transactionalId === null) {
         return { errorCode: 0, producerId: await parts.producerIds.next(), producerEpoch: 0 }
       }
-      const { producerId, epoch } = await initTransactional(parts, request, request.transactionalId)
+      const { producerId, epoch } = await initTransactional(parts, context, request)
       return { errorCode: 0, producerId, producerEpoch: epoch }
     } catch (error) {
       return rejected(forClient(protocolErrorOf(error).error, context.apiVersion, FENCED_FROM))
@@ -40,10 +41,11 @@ export function initProducerId(parts: Parts): ServedApi<typeof InitProducerId> {
   return serve(InitProducerId, handle, (_, { code }) => ({ errorCode: code, producerEpoch: -1 }))
 }
 
-function initTransactional({ transactions }: Parts, request: Request, transactionalId: string) {
+function initTransactional({ transactions }: Parts, context: RequestContext, request: Request) {
   const { producerId, producerEpoch: epoch, enable2Pc, transactionTimeoutMs } = request
   return transactions.initProducerId({
-    transactionalId,
+    transactionalId: request.transactionalId!,
+    sender: senderOf(context),
     timeoutMs: enable2Pc ? NO_TIMEOUT_MS : transactionTimeoutMs,
     expected: producerId === -1 ? null : { producerId, epoch },
   })

@@ -9,6 +9,7 @@ import { type ErrorName, errorName, ProtocolError, type RequestOf, type Response
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { addPartitionsToTransactions, eachPartition, partitionsOf } from '../coordinator/transaction/add-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
+import { senderOf } from './request/group-requests.ts'
 import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { requireOnCluster } from './request/permissions.ts'
 
@@ -51,6 +52,7 @@ async function addForClient({ transactions, image }: Parts, context: RequestCont
   if (transactionalId === '') return responseWith(() => 'INVALID_REQUEST')
   try {
     await transactions.addPartitions({
+      sender: senderOf(context),
       transactionalId,
       producerId: request.v3AndBelowProducerId,
       epoch: request.v3AndBelowProducerEpoch,

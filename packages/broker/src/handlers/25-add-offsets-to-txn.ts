@@ -5,6 +5,7 @@ import { AddOffsetsToTxn } from '@ottla/protocol/apis/25-add-offsets-to-txn.ts'
 import { OFFSETS_TOPIC } from '../coordinator/group/group-coordinator.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
+import { senderOf } from './request/group-requests.ts'
 import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { protocolErrorOf } from './request/reply-errors.ts'
 
@@ -32,7 +33,14 @@ async function add({ transactions, groups }: Parts, context: RequestContext, req
     const partition = await groups.topic.createdPartitionOf(groupId)
     if (partition === undefined) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
     const partitions = new Map([[OFFSETS_TOPIC, new Set([partition.index])]])
-    await transactions.addPartitions({ transactionalId, producerId, epoch, partitions, version: 0 })
+    await transactions.addPartitions({
+      transactionalId,
+      producerId,
+      epoch,
+      partitions,
+      version: 0,
+      sender: senderOf(context),
+    })
     return { errorCode: 0 }
   } catch (error) {
     return { errorCode: errorCode(forClient(protocolErrorOf(error).error, context.apiVersion)) }

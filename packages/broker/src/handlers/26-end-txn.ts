@@ -8,6 +8,7 @@ import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
+import { senderOf } from './request/group-requests.ts'
 import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { protocolErrorOf } from './request/reply-errors.ts'
 
@@ -28,13 +29,21 @@ export function endTxn(parts: Parts): ServedApi<typeof EndTxn> {
   return serve(EndTxn, handle, (_, { code }) => ({ errorCode: code }))
 }
 
-async function end({ transactions }: Parts, { apiVersion }: RequestContext, request: Request): Promise<Response> {
+async function end({ transactions }: Parts, context: RequestContext, request: Request): Promise<Response> {
+  const { apiVersion } = context
   const { transactionalId, producerId, producerEpoch: epoch, committed } = request
   if (transactionalId === '') return { errorCode: errorCode('INVALID_REQUEST') }
   const hasEpochs = apiVersion >= EPOCHS_FROM
   try {
     const outcome = committed ? 'commit' : 'abort'
-    const next = await transactions.end({ transactionalId, producerId, epoch, outcome, version: hasEpochs ? 2 : 0 })
+    const next = await transactions.end({
+      transactionalId,
+      producerId,
+      epoch,
+      outcome,
+      version: hasEpochs ? 2 : 0,
+      sender: senderOf(context),
+    })
     return hasEpochs ? { errorCode: 0, producerId: next.producerId, producerEpoch: next.epoch } : { errorCode: 0 }
   } catch (error) {
     return { errorCode: errorCode(forClient(protocolErrorOf(error).error, apiVersion)) }

@@ -7,10 +7,11 @@ import { ZERO_UUID } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
+import { callerOf } from './request/group-requests.ts'
 import { type Handler, type ServedApi, serve } from './request/handler.ts'
 import { namedErrorFields } from './request/reply-errors.ts'
 
-type Parts = Pick<BrokerParts, 'groups' | 'shareOffsets' | 'image'>
+type Parts = Pick<BrokerParts, 'groups' | 'shareOffsets' | 'image' | 'events'>
 
 export function alterShareGroupOffsets(parts: Parts): ServedApi<typeof AlterShareGroupOffsets> {
   const handle: Handler<typeof AlterShareGroupOffsets> = async (context, { groupId, topics }) => {
@@ -32,7 +33,26 @@ export function alterShareGroupOffsets(parts: Parts): ServedApi<typeof AlterShar
       }
       return { topicName, partitions, mayRead, exists, topicId: topic?.id ?? ZERO_UUID }
     })
-    const outcomeOf = await parts.shareOffsets.alter(groupId, offsets)
+    const { outcomeOf, offsetBefore } = await parts.shareOffsets.alter(groupId, offsets)
+    const moved = requested.flatMap(({ topicName: topic, topicId }) =>
+      [...(offsets.get(topicId) ?? [])]
+        .filter(([partition]) => outcomeOf(topicId, partition) === 'NONE')
+        .map(([partition, toOffset]) => ({
+          topic,
+          partition,
+          fromOffset: offsetBefore(topicId, partition),
+          toOffset,
+        })),
+    )
+    const client = callerOf(context)
+    if (moved.length > 0)
+      parts.events.record({
+        cause: 'offsets-reset',
+        name: groupId,
+        client,
+        principal: client.principal,
+        partitions: moved,
+      })
     const responses = requested.map(({ topicName, topicId, partitions, mayRead, exists }) => ({
       topicName,
       topicId,

@@ -33,8 +33,8 @@ const WITHOUT_STEP = [
   /^(Describe|List|Find|Read|Probe|Explain|Verify)|Describe$|^(Fetch|OffsetFetch|OffsetForLeaderEpoch)$/,
   // They need no permission.
   /^(ApiVersions|Sasl\w+|\w+Telemetry\w*|(Renew|Expire)DelegationToken)$/,
-  // They act within one broker, on state that no request reports.
-  /^(Heartbeat|PrepareLeaderTransfer|RemoveStrays|TrustClock)$/,
+  // They act within one broker, on state that this test does not read.
+  /^(Heartbeat|PrepareLeaderTransfer|RemoveStrays|ReportOutOfRange|TrustClock)$/,
 ]
 
 class Cluster extends AsyncDisposableStack {

@@ -65,6 +65,7 @@ const CASES: Readonly<Record<string, Case>> = {
     fields: (version) => (version < 6 ? { topicNames: ['t'] } : { topics: [{ name: null, topicId: ZERO_UUID }] }),
   },
   'of a transaction': { fields: [{ keyType: 1, coordinatorKeys: ['x'] }], versions: [6] },
+  'of a transactional id': { fields: [{ isTransactional: true, names: ['x'] }] },
   'of a share partition': { fields: [{ keyType: 2, coordinatorKeys: [`g:${ZERO_UUID}:0`] }], versions: [6] },
   ListGroups: { shows: "groupId: 'g'" },
   ConsumerGroupHeartbeat: { fields: [{ subscribedTopicNames: ['t'] }] },

@@ -55,6 +55,7 @@ const NOT_ADMINISTRATIVE = [
     'ShareAcknowledge',
   ],
   ...['SaslHandshake', 'SaslAuthenticate', 'PushTelemetry', 'PrepareLeaderTransfer', 'ProbeDisks', 'ProbeReplica'],
+  'ReportOutOfRange',
 ]
 /** The tests below send these. */
 const TESTED_APART = ['Envelope', 'StreamsGroupHeartbeat']

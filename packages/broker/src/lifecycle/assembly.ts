@@ -6,6 +6,7 @@
  * replicas. In such a cycle, the component that is created first receives a function that returns the other. No
  * component calls such a function before all components exist.
  */
+
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
@@ -21,6 +22,8 @@ import {
   type TailBudget,
 } from '@ottla/storage'
 import { ClientActivity } from '../clients/client-activity.ts'
+import { EventHistory } from '../clients/event-history.ts'
+import { OutOfRangeReports } from '../clients/out-of-range.ts'
 import { ClockExchange } from '../cluster/clock/clock-exchange.ts'
 import { DeletionClock } from '../cluster/clock/deletion-clock.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
@@ -38,6 +41,7 @@ import { UnresponsiveLeaders } from '../cluster/membership/unresponsive-leaders.
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import { ShareOffsets } from '../coordinator/group/share/share-offsets.ts'
 import { BrokerConnections } from '../coordinator/runtime/broker-connections.ts'
+import type { CoordinatorEvent } from '../coordinator/runtime/events.ts'
 import { LeaderOffsets } from '../coordinator/runtime/leader-offsets.ts'
 import { ShareCoordinator } from '../coordinator/share/share-coordinator.ts'
 import { ShareStates } from '../coordinator/share/share-states.ts'
@@ -74,6 +78,7 @@ import type { ListenerChanges, ListenerChangesOptions } from './listener-changes
 import { BrokerListeners } from './listeners.ts'
 import {
   clientEntriesMax,
+  eventRowsMax,
   guardedProducersMax,
   idleProducerLimits,
   memoryPools,
@@ -130,6 +135,7 @@ interface Handling {
   readonly fetchSessions: FetchSessions
   readonly deletedTopics: DeletedTopics
   readonly clients: ClientActivity
+  readonly events: EventHistory
   readonly late: LazyParts
   readonly frames: ByteBudget
   /** Null without `audit.enable`, and while the cluster is on hold. */
@@ -576,7 +582,10 @@ function makeHandling(
     image,
     entriesMax: clientEntriesMax(ports.memoryBytesMax()),
     controlsAccess: authorizer !== allowAll,
+    onOutOfRange: (fetch) => outOfRange.report(fetch),
   })
+  const events = new EventHistory({ ...ports, rowsMax: eventRowsMax(ports.memoryBytesMax()) })
+  const onEvent = (event: CoordinatorEvent): void => events.record(event)
   const connect = (clientId: string): BrokerConnections =>
     new BrokerConnections({
       ...ports,
@@ -621,10 +630,18 @@ function makeHandling(
   })
   const groups = new GroupCoordinator({
     ...shared,
+    onEvent,
     initializeShares: (initialization) => shareOffsets.initialize(initialization),
   })
   const lines = connect('coordinators')
-  const transactions = new Transactions({ ...shared, groups, lines })
+  const transactions = new Transactions({ ...shared, groups, lines, onEvent })
+  const outOfRange: OutOfRangeReports = new OutOfRangeReports({
+    ...shared,
+    clients: clients.table,
+    groups,
+    lines,
+    events,
+  })
   const shares = new ShareCoordinator(shared)
   const shareStates = new ShareStates({ ...shared, coordinator: shares, lines })
   const leaders = new LeaderOffsets({ ...shared, lines })
@@ -654,6 +671,8 @@ function makeHandling(
     fetchSessions,
     deletedTopics,
     clients,
+    events,
+    outOfRange,
     mirrors: () => links.mirrors(),
     verifyLink: (request) => links.verify(request),
     electionOutlooks: () => localController.electionOutlooks(),
@@ -687,6 +706,7 @@ function makeHandling(
     served: ports.onResponse === undefined ? offered : withObserver(offered, ports.onResponse),
     audit: audit?.requests,
     clients,
+    events,
     access: audit?.access,
     clusterPartitions,
     topicName: (id) => image().topicsById.get(id)?.name ?? null,
@@ -703,6 +723,7 @@ function makeHandling(
     fetchSessions,
     deletedTopics,
     clients,
+    events,
     frames,
     late,
     audit,

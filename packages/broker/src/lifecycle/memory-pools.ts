@@ -106,3 +106,8 @@ export function rejectedBatchesMax(processBytesMax: number): number {
 export function clientEntriesMax(processBytesMax: number): number {
   return Math.min(CLIENT_ENTRIES_MAX, Math.ceil((processBytesMax / GIBIBYTE) * CLIENT_ENTRIES_PER_GIBIBYTE))
 }
+
+/** The limit on the recent events of groups and transactions (clients/event-table.ts). A row is twice as large. */
+export function eventRowsMax(processBytesMax: number): number {
+  return Math.ceil(clientEntriesMax(processBytesMax) / 2)
+}

@@ -307,6 +307,7 @@ async function serveHttp(
       openSegments: parts.openSegments,
       producerBudget: parts.producerBudget,
       unsafeWrites: parts.clients.unsafeWrites,
+      events: parts.events.counters,
       syncs: storage.syncs,
       connections: limits,
       work: ports.timers.scheduler.stats,

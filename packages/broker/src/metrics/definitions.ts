@@ -36,6 +36,10 @@ const REQUESTS = {
     labels: { ...API, ...QUANTILE },
   },
   ottla_throttled_requests_total: counter('Requests that were throttled by a quota (throttle-time).', API),
+  ottla_coordinator_events_total: counter(
+    'Events of groups and transactions. `ottla group describe` and `ottla transaction describe` show them.',
+    { cause: 'such as session-expired, commit-rejected, offsets-reset, records-missed, transaction-timed-out' },
+  ),
   ottla_unsafe_writes_total: counter(
     'Batches that clients wrote to replicated topics with acks=0 or acks=1. `ottla client list` names the clients.',
     { acks: '0, 1' },

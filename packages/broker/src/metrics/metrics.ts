@@ -60,6 +60,8 @@ export interface MetricSources {
   readonly producerBudget: ProducerBudget
   /** At the index `acks`. */
   readonly unsafeWrites: readonly Counter[]
+  /** By cause. */
+  readonly events: ReadonlyMap<string, Counter>
   readonly syncs: SyncQueue
   /** The event loop delay in milliseconds, measured by how late timers fire. */
   readonly loopDelay: Histogram
@@ -228,8 +230,12 @@ function segmentMetrics({ openSegments }: MetricSources): string {
   ].join('')
 }
 
-function producerMetrics({ producerBudget, unsafeWrites }: MetricSources): string {
+function producerMetrics({ producerBudget, unsafeWrites, events }: MetricSources): string {
   return [
+    metric(
+      'ottla_coordinator_events_total',
+      Array.from(events, ([cause, { value }]) => [{ cause }, value]),
+    ),
     metric(
       'ottla_unsafe_writes_total',
       unsafeWrites.map(({ value }, acks) => [{ acks: String(acks) }, value]),

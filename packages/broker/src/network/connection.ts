@@ -231,6 +231,10 @@ export class ClientConnection {
     }
   }
 
+  get client(): ClientIdentity {
+    return this.#options.client
+  }
+
   get address(): string {
     return this.#options.client.address
   }

@@ -362,7 +362,9 @@ export class BrokerListener implements AsyncDisposable {
       const oldestMs = nowMs - idleMsMax
       for (const connection of this.#connections) {
         if (connection.isAuthenticationOverdue(nowMs)) this.#close(connection, 'authentication_timeout')
-        if (idleMsMax >= 0 && !connection.busy && connection.idleSinceMs() < oldestMs) this.#close(connection, 'idle')
+        if (idleMsMax < 0 || connection.busy || connection.idleSinceMs() >= oldestMs) continue
+        this.#options.requests.closesIdle(connection.client)
+        this.#close(connection, 'idle')
       }
       this.#sweepIdle()
     })

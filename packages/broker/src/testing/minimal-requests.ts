@@ -90,6 +90,12 @@ export function minimalRequest(key: number, version: number, { topics = false } 
     case 10_050:
     case 10_070:
       return {}
+    case 10_071:
+      return { names: ['g'] }
+    case 10_072:
+      return { fetches: [] }
+    case 10_073:
+      return { topic: 't' }
     case 10_060:
       return { brokerId: 2, hungDirectory: null }
     case 10_061:

@@ -149,7 +149,7 @@ test(
     assert.match(await ottla('client list', { code: 6 }), /CLUSTER_AUTHORIZATION_FAILED/)
     assert.match(
       await ottla('topic delete b --dry-run'),
-      /Could not check who writes "b". That needs Describe on the cluster/,
+      /Could not check who writes or reads "b". That needs Describe on the cluster/,
     )
   }),
 )
@@ -183,7 +183,7 @@ test(
         'writer TOPIC_AUTHORIZATION_FAILED',
       ],
     )
-    assert.match(await ottla('topic delete b --dry-run'), /No producer of "b" was seen/)
+    assert.match(await ottla('topic delete b --dry-run'), /No producer or consumer of "b" was seen/)
   }),
 )
 
@@ -212,7 +212,7 @@ test(
     assert.match(await ottla('client list --json', { code: 1 }), /This cluster does not report its clients/)
     assert.match(
       await ottla('topic delete a --dry-run'),
-      /Could not check who writes "a". This cluster does not report/,
+      /Could not check who writes or reads "a". This cluster does not report/,
     )
 
     const aged = (ages: object) => faults.on(DescribeClients, async (_, send) => ({ ...(await send()), ...ages }))
@@ -241,8 +241,8 @@ test(
     const { write, ottla } = await prepare(cluster)
     await write('night\x1b[2J\nly', 'a', { acks: 1 })
     const text = await ottla('topic delete a b --dry-run')
-    assert.match(text, /Recent producers of "a":\n.*\nnight.+ly writes, acks=1 \(!\).*\n\(!\) These/)
-    assert.match(text, /No producer of "b" was seen.\nThis list is complete since/)
+    assert.match(text, /Recent producers and consumers of "a":\n.*\nnight.+ly writes, acks=1 \(!\).*\n\(!\) These/)
+    assert.match(text, /No producer or consumer of "b" was seen.\nThis list is complete since/)
     assert.ok(!text.includes('\x1b'))
   }),
 )

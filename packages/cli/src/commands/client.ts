@@ -1,12 +1,12 @@
-/** Implements `ottla client list`, and names a topic's producers for the preview of its deletion. */
-import { bytesText, errorMessageOf, listed, printable } from '@ottla/base'
+/** Implements `ottla client list`, and names a topic's clients for the preview of its deletion. */
+import { bytesText, errorMessageOf, listed } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { listClients } from '@ottla/insight/clients'
 import { ClusterMemory } from '@ottla/insight/cluster'
-import type { ClientActivity, ClientGap, ClientList, ClientSummary } from '@ottla/insight/views'
+import type { ClientActivity, ClientList, ClientSummary } from '@ottla/insight/views'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { ONLY_VISIBLE_TOPICS } from '../output/omissions.ts'
+import { completenessOf, linesOf } from '../output/completeness.ts'
 import { type Cell, json, spanText, table } from '../output/output.ts'
 
 export interface ListOptions extends BrokerOptions {
@@ -19,7 +19,7 @@ const NOT_REPORTED = 'This cluster does not report its clients. That needs the b
 const NOW_MS = 30_000
 /** A cell lists this many topics or groups. */
 const NAMES_MAX = 3
-const PREVIEWED_PRODUCERS_MAX = 20
+const PREVIEWED_CLIENTS_MAX = 20
 
 export async function list(context: CommandContext, options: ListOptions): Promise<void> {
   const { signal } = context
@@ -31,12 +31,15 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   const nowMs = client.ports.clock.wallMs()
   const nobody = found.completeSinceMs === null ? 'The brokers that answered know no client.' : 'No client was seen.'
   const rows = found.clients.length === 0 ? `${nobody}\n` : tableOf(found.clients, { nowMs, topic })
-  await print(context, rows + linesOf([...warningsOf(found.clients), ...completenessOf(found, nowMs)]))
+  await print(
+    context,
+    rows + linesOf([...warningsOf(found.clients), ...completenessOf(found, { nowMs, of: 'clients' })]),
+  )
 }
 
-/** Says who has recently written the topic, or why that is unknown. Rejects only if the command is interrupted. */
-export async function producersText({ signal, clock }: CommandContext, client: Client, topic: string): Promise<string> {
-  const unknown = (cause: string): string => linesOf([`Could not check who writes "${topic}". ${cause}.`])
+/** Says who has recently written or read the topic, or why that is unknown. Rejects only if the command is interrupted. */
+export async function clientsText({ signal, clock }: CommandContext, client: Client, topic: string): Promise<string> {
+  const unknown = (cause: string): string => linesOf([`Could not check who writes or reads "${topic}". ${cause}.`])
   // Ask for the permission first, because a denied request would be in the audit trail.
   if (!(await new ClusterMemory(clock).permissions.allowsOnCluster(client, 'describe')))
     return unknown('That needs Describe on the cluster')
@@ -56,18 +59,18 @@ interface View {
 }
 
 function previewOf(found: ClientList, view: View): string {
-  const producers = found.clients
-    .map((one) => ({ ...one, activities: one.activities.filter(({ kind }) => kind === 'write') }))
+  const clients = found.clients
     .filter(({ activities }) => activities.length > 0)
     .sort((a, b) => b.activities[0]!.lastSeenMs - a.activities[0]!.lastSeenMs)
-  const completeness = completenessOf(found, view.nowMs)
+  const completeness = completenessOf(found, { nowMs: view.nowMs, of: 'clients' })
   const seenBy = found.completeSinceMs === null ? ' by the brokers that answered' : ''
-  if (producers.length === 0) return linesOf([`No producer of "${view.topic}" was seen${seenBy}.`, ...completeness])
-  const shown = producers.slice(0, PREVIEWED_PRODUCERS_MAX)
-  const omitted = producers.length - shown.length
+  if (clients.length === 0)
+    return linesOf([`No producer or consumer of "${view.topic}" was seen${seenBy}.`, ...completeness])
+  const shown = clients.slice(0, PREVIEWED_CLIENTS_MAX)
+  const omitted = clients.length - shown.length
   const more = omitted === 0 ? [] : [`ottla client list --topic ${view.topic} shows ${omitted} more.`]
   const notes = linesOf([...more, ...warningsOf(shown), ...completeness])
-  return `Recent producers of "${view.topic}":\n${tableOf(shown, view)}${notes}`
+  return `Recent producers and consumers of "${view.topic}":\n${tableOf(shown, view)}${notes}`
 }
 
 function tableOf(clients: readonly ClientSummary[], view: View): string {
@@ -79,9 +82,9 @@ function tableOf(clients: readonly ClientSummary[], view: View): string {
   )
 }
 
-/** Returns a row for each way in which the client writes or reads, and one for its last error. */
+/** Returns a row for each way in which the client writes or reads, one for its last error, and one for its last idle connection. */
 function rowsOf(client: ClientSummary, { nowMs, topic }: View): Cell[][] {
-  const { principal, clientId, address, library, connections, throttling } = client
+  const { principal, clientId, address, library, connections, throttling, closedIdleMs } = client
   const row = (does: string, shown: { topics: readonly string[]; rate: number; atMs: number }): Cell[] => [
     principal.replace(/^User:/, ''),
     clientId === '' ? null : clientId,
@@ -100,7 +103,9 @@ function rowsOf(client: ClientSummary, { nowMs, topic }: View): Cell[][] {
   const errors = client.errors
     .slice(0, 1)
     .map(({ error, topic: name, atMs }) => row(`gets ${error}`, { topics: name === null ? [] : [name], rate: 0, atMs }))
-  return [...rows, ...errors]
+  const closures =
+    closedIdleMs === undefined ? [] : [row('disconnected when idle', { topics: [], rate: 0, atMs: closedIdleMs })]
+  return [...rows, ...errors, ...closures]
 }
 
 function activityText(activity: ClientActivity, isThrottled: boolean): string {
@@ -125,35 +130,4 @@ function warningsOf(clients: readonly ClientSummary[]): string[] {
   if (topics.length === 0) return []
   const when = topics.some(({ isReplicated }) => isReplicated) ? 'a leader changes' : "the broker's machine fails"
   return [`(!) These writes can be lost when ${when}. Set acks=all.`]
-}
-
-function completenessOf({ completeSinceMs, gaps, hasHiddenTopics }: ClientList, nowMs: number): string[] {
-  const since = (ms: number): string =>
-    `${new Date(ms).toISOString().replace(/\.\d+/, '')} (${spanText(nowMs - ms)} ago)`
-  // The brokers of a cluster often start together, and then share a line.
-  const alike = Map.groupBy(gaps, (gap) => gapText(gap, { nowMs, brokers: '' }))
-  return [
-    completeSinceMs === null ? 'This list is incomplete.' : `This list is complete since ${since(completeSinceMs)}.`,
-    ...Array.from(alike.values(), (same) => {
-      const ids = same.map(({ broker }) => broker).sort((a, b) => a - b)
-      return gapText(same[0]!, { nowMs, brokers: `${ids.length === 1 ? 'Broker' : 'Brokers'} ${ids.join(', ')}` })
-    }),
-    ...(hasHiddenTopics ? [ONLY_VISIBLE_TOPICS] : []),
-  ]
-}
-
-function gapText({ reason, untilMs }: ClientGap, { nowMs, brokers }: { nowMs: number; brokers: string }): string {
-  const ago = `${spanText(nowMs - (untilMs ?? nowMs))} ago`
-  return {
-    stopped: `${brokers} stopped, so the clients there are unknown.`,
-    'no-response': `${brokers} did not answer, so the clients there are unknown.`,
-    unsupported: `${brokers} must be upgraded to report clients, so the clients there are unknown.`,
-    started: `${brokers} started ${ago}, so earlier clients there are unknown.`,
-    evicted: `${brokers} had too many clients, and forgot some that were last seen ${ago} or earlier.`,
-    removed: `${brokers} left the cluster ${ago}, so earlier clients there are unknown.`,
-  }[reason]
-}
-
-function linesOf(texts: readonly string[]): string {
-  return texts.map((text) => `${printable(text)}\n`).join('')
 }

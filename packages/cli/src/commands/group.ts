@@ -19,6 +19,7 @@ import { ClusterMemory } from '@ottla/insight/cluster'
 import { uncommittedPartitions } from '@ottla/insight/groups'
 import { parseKnown } from '../arguments/arguments.ts'
 import { describeGroup } from '../cluster/coordinators.ts'
+import { eventsText, recentEvents } from '../cluster/recent-events.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import {
@@ -28,6 +29,7 @@ import {
   warnOfUndeletable,
 } from '../output/omissions.ts'
 import { countOf, fields, json, NOTHING_DELETED, table } from '../output/output.ts'
+import { findObstacles, obstaclesText } from './group-obstacles.ts'
 
 const STATES = [
   ...['Empty', 'PreparingRebalance', 'CompletingRebalance', 'Assigning', 'Reconciling', 'Stable', 'NotReady', 'Dead'],
@@ -62,15 +64,28 @@ export async function describe(
 ): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
+  const access = { client, memory: new ClusterMemory(context.clock) }
+  const nowMs = (): number => client.ports.clock.wallMs()
   const describeOne = async (groupId: string) => {
     const group = await describeGroup(client, groupId, signal)
+    if (group.error?.error === 'GROUP_ID_NOT_FOUND' && options.dryRun !== true)
+      await printLastEvents(context, client, { groupId, ...options })
     if (group.error !== null) throw group.error
-    return await detailsOf(client, group, signal)
+    const detail = await detailsOf(client, group, signal)
+    if (options.dryRun === true) return { detail, text: detailsText(detail) }
+    const described = { group, partitions: detail.partitions }
+    const [obstacles, history] = await Promise.all([
+      findObstacles(context, access, described),
+      recentEvents(context, client, { name: groupId }),
+    ])
+    const text =
+      detailsText(detail) + obstaclesText(described, { ...obstacles, nowMs: nowMs() }) + eventsText(history, nowMs())
+    return { detail: { ...detail, ...obstacles, history }, text }
   }
-  const { results: details, errors } = await forEachAtOnce(groupIds, describeOne, { signal })
+  const { results, errors } = await forEachAtOnce(groupIds, describeOne, { signal })
+  const details = results.map(({ detail }) => detail)
   if (details.length > 0)
-    await print(context, options.json === true ? json(details) : details.map(detailsText).join('\n'))
-  const access = { client, memory: new ClusterMemory(context.clock) }
+    await print(context, options.json === true ? json(details) : results.map(({ text }) => text).join('\n'))
   const unassigned = details.filter(({ partitions }) => partitions.every(({ members }) => members === 0))
   const notes = await forEachAtOnce(unassigned, (one) => uncommittedText(access, one), { signal })
   for (const note of notes.results) if (note !== '') context.streams.writeError(note)
@@ -93,6 +108,19 @@ export async function describe(
   // The assignments of a running group would show its other topics.
   if (details.some(({ members }) => members === 0)) await warnOfHiddenTopics(context, client)
   throwFirst(errors)
+}
+
+/** Events outlive their group, and say why it is gone. */
+async function printLastEvents(
+  context: CommandContext,
+  client: Client,
+  { groupId, json: isJson }: { readonly groupId: string; readonly json?: boolean },
+): Promise<void> {
+  const history = await recentEvents(context, client, { name: groupId })
+  if (history === null || history.events.length === 0) return
+  const text = fields([['group', groupId]]) + eventsText(history, client.ports.clock.wallMs())
+  if (isJson === true) context.streams.writeError(text)
+  else await print(context, text)
 }
 
 /** The table of a group without assignments has only the partitions with a commit. */

@@ -24,6 +24,7 @@ import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../output/output.ts'
 import type { ReassignOptions as ReplicaOptions } from './reassign.ts'
+import { keptSegments, keptSegmentsText } from './topic-segments.ts'
 
 const TIERED_TITLES = ['ON DISK FROM', 'COPIED TO', 'ON DISK', 'IN STORE', 'TO COPY']
 
@@ -302,9 +303,9 @@ async function previewRemoval(
 ): Promise<void> {
   await describe(context, names, options)
   await using client = await context.openClient(options.bootstrap)
-  const { producersText } = await import('./client.ts')
+  const { clientsText } = await import('./client.ts')
   for (const name of names) {
-    context.streams.writeError(await producersText(context, client, name))
+    context.streams.writeError(await clientsText(context, client, name))
     const { refusal, cautions } = await checkDeletion(client, name, { of: 'topic', signal: context.signal })
     for (const text of refusal === null ? cautions : [refusal.message]) context.streams.writeError(`${text}\n`)
   }
@@ -354,7 +355,9 @@ async function detailsOf({ signal, streams }: CommandContext, client: Client, to
     const sizes = { localBytes, remoteBytes: remoteBytes === -1 ? null : remoteBytes, waitingBytes, copyError }
     return { ...row, localBeginning: at('local-beginning'), lastCopied: at('last-copied'), ...sizes }
   })
-  return { detail: { name, topicId, isInternal, configs: settings, partitions: rows }, errors }
+  const kept = await keptSegments(client, { topic: name, leaders, signal })
+  const detail = { name, topicId, isInternal, configs: settings, partitions: rows }
+  return { detail: { ...detail, ...(kept.length > 0 && { keptSegments: kept }) }, errors }
 }
 
 type Bound = 'beginning' | 'end' | 'local-beginning' | 'last-copied'
@@ -400,5 +403,5 @@ function detailsText(detail: Awaited<ReturnType<typeof detailsOf>>['detail']): s
   const problems = detail.partitions.flatMap((row) => {
     return 'copyError' in row && row.copyError !== null ? [`partition ${row.partition}: ${row.copyError}\n`] : []
   })
-  return `${head}${table(isTiered ? [...titles, ...TIERED_TITLES] : titles, rows)}${problems.join('')}`
+  return `${head}${table(isTiered ? [...titles, ...TIERED_TITLES] : titles, rows)}${problems.join('')}${keptSegmentsText(detail.keptSegments ?? [])}`
 }

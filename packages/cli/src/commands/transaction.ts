@@ -1,11 +1,13 @@
 /**
  * Implements `ottla transaction list` and `describe`. The other transaction commands are in hanging-transactions.ts.
  */
+
 import { formatIsoTime } from '@ottla/base/time'
 import { describeTransactions, errorOf, listTransactions, type TransactionDescription } from '@ottla/client/admin'
 import { errorCode } from '@ottla/protocol'
 import { parseDuration, parseKnown } from '../arguments/arguments.ts'
 import { hasNoTransactions } from '../cluster/coordinators.ts'
+import { eventsText, recentEvents } from '../cluster/recent-events.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { warnOfMissingCoordinators } from '../output/omissions.ts'
@@ -51,11 +53,16 @@ export async function describe(
     throw errorOf(`describe transactional id "${transactionalIds[0]}"`, errorCode('TRANSACTIONAL_ID_NOT_FOUND'))
   const found = await describeTransactions(client, transactionalIds, { signal: context.signal })
   const known = found.filter(({ error }) => error === null)
+  const histories = await Promise.all(
+    known.map(({ transactionalId: name }) => recentEvents(context, client, { name, isTransactional: true })),
+  )
   const nowMs = context.clock.wallMs()
   const text =
     options.json === true
-      ? json(known.map(({ error, ...transaction }) => transaction))
-      : known.map((transaction) => detailsText(transaction, nowMs)).join('\n')
+      ? json(known.map(({ error, ...transaction }, i) => ({ ...transaction, history: histories[i] ?? null })))
+      : known
+          .map((transaction, i) => detailsText(transaction, nowMs) + eventsText(histories[i] ?? null, nowMs))
+          .join('\n')
   if (known.length > 0) await print(context, text)
   throwFirst(found.map(({ error }) => error))
 }

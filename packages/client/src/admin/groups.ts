@@ -13,7 +13,7 @@ import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe
 import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
-import { decodeAssignment } from '../consumer/group/consumer-protocol.ts'
+import { decodeAssignment, decodeSubscription } from '../consumer/group/consumer-protocol.ts'
 import type { GroupPartition } from '../consumer/group/membership.ts'
 import { Coordinator } from '../coordinator.ts'
 import { UnsupportedVersionError } from '../errors.ts'
@@ -42,6 +42,11 @@ export interface GroupMember {
    * Set if the assignment, which the leader of a classic group writes, is not in the format of the consumer protocol.
    */
   readonly assignmentError: Error | null
+  /**
+   * The topics that the member subscribes to by name and, in a classic group, the partitions that it owned when it last
+   * joined. Absent if the subscription is unknown, as during the rebalance of a classic group.
+   */
+  readonly subscription?: { readonly topics: readonly string[]; readonly owned: readonly GroupPartition[] }
 }
 
 export interface GroupDescription {
@@ -208,6 +213,7 @@ async function describeNewer(
         partitions.map((partition) => ({ topic, partition })),
       ),
       assignmentError: null,
+      subscription: { topics: member.subscribedTopicNames, owned: [] },
     })),
   }
 }
@@ -256,7 +262,18 @@ async function describeClassic(coordinator: Coordinator, options: AdminOptions):
       // The assignment is decoded only for the `consumer` protocol type, because other protocol types use other
       // formats.
       ...(row?.protocolType === 'consumer' ? readAssignment(member.memberAssignment) : NO_ASSIGNMENT),
+      ...(row?.protocolType === 'consumer' && readSubscription(member.memberMetadata)),
     })),
+  }
+}
+
+function readSubscription(bytes: Buffer): Pick<GroupMember, 'subscription'> {
+  try {
+    const { topics, owned } = decodeSubscription(bytes, '')
+    return { subscription: { topics, owned } }
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error
+    return {}
   }
 }
 

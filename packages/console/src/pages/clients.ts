@@ -1,6 +1,6 @@
 /** The Clients page, a topic's tab of clients, and the producers in the dialog that deletes a topic. */
 import { type ComponentChildren, h, type JSX } from 'preact'
-import type { ClientActivity, ClientError, ClientList, ClientSummary } from '../api.ts'
+import type { ClientActivity, ClientError, ClientList, ClientSummary, Completeness } from '../api.ts'
 import { Filter, useParameter } from './access-parts.ts'
 import { nowMs } from './browser.ts'
 import { addressOf, type ConsoleState, useConsole } from './console-context.ts'
@@ -72,7 +72,7 @@ function Clients({ topic }: { topic: string | undefined }): JSX.Element {
       columns: columnsOf(state),
     }),
     rows.length > ROWS_MAX ? h(Caution, {}, t.clients.onlyNewest(ROWS_MAX, format.count(rows.length))) : null,
-    h(Completeness, { found }),
+    h(CompletenessNote, { found, of: t.clients.noun }),
   )
 }
 
@@ -103,7 +103,7 @@ export function RecentProducers({ topic }: { topic: string }): JSX.Element {
     h('p', null, rows.length === 0 ? nobody : t.clients.recentProducers),
     rows.length === 0 ? null : h('ul', null, rows.slice(0, PREVIEWED_PRODUCERS_MAX).map(item)),
     rows.length > PREVIEWED_PRODUCERS_MAX ? h('p', null, t.clients.more(rows.length - PREVIEWED_PRODUCERS_MAX)) : null,
-    h(Completeness, { found }),
+    h(CompletenessNote, { found, of: t.clients.noun }),
   )
 }
 
@@ -114,10 +114,12 @@ function UnsafeWrites({ rows }: { rows: readonly Row[] }): JSX.Element | null {
   return h(Caution, {}, topics.some(({ isReplicated }) => isReplicated) ? t.clients.unsafe : t.clients.unsafeAlone)
 }
 
-function Completeness({ found: { completeSinceMs, gaps, hasHiddenTopics } }: { found: ClientList }): JSX.Element {
+/** `of` is the plural of what is listed. */
+export function CompletenessNote({ found, of }: { found: Completeness; of: string }): JSX.Element {
+  const { completeSinceMs, gaps, hasHiddenTopics } = found
   const { t, format } = useConsole()
   const sentenceOf = ({ reason, untilMs }: ClientList['gaps'][number], brokers: readonly number[]): string =>
-    t.clients.gaps[reason](t.clients.brokers(brokers), format.ago(untilMs, nowMs()))
+    t.clients.gaps[reason]({ brokers: t.clients.brokers(brokers), ago: format.ago(untilMs, nowMs()), of })
   // The brokers of a cluster often start together, and then share a sentence.
   const sentences = gaps.map((gap) => {
     const alike = gaps.filter((other) => sentenceOf(other, []) === sentenceOf(gap, []))
@@ -175,7 +177,7 @@ function columnsOf(state: ConsoleState): Column<Row>[] {
 }
 
 function rowsOf(client: ClientSummary, t: Texts): Row[] {
-  const { principal, clientId, address, library, throttling } = client
+  const { principal, clientId, address, library, throttling, closedIdleMs } = client
   const row = (parts: Omit<Row, 'key' | 'client'>): Row => {
     const key = JSON.stringify([principal, clientId, address, library, parts.does, parts.topics[0]])
     return { key, client, ...parts }
@@ -188,7 +190,11 @@ function rowsOf(client: ClientSummary, t: Texts): Row[] {
   }
   const ofError = ({ error, topic, atMs }: ClientError): Row =>
     row({ activity: null, does: t.clients.gets(error), topics: topic === null ? [] : [topic], atMs })
-  return [...client.activities.map(ofActivity), ...client.errors.slice(0, 1).map(ofError)]
+  const closures =
+    closedIdleMs === undefined
+      ? []
+      : [row({ activity: null, does: t.clients.closedIdle, topics: [], atMs: closedIdleMs })]
+  return [...client.activities.map(ofActivity), ...client.errors.slice(0, 1).map(ofError), ...closures]
 }
 
 function activityWords(

@@ -1,4 +1,5 @@
 /** The page of a consumer group, which shows its lag over time, its offset in each partition, and its members. */
+
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Group, GroupOffset, LagHistory } from '../api.ts'
@@ -7,6 +8,7 @@ import { ChangeButton, ChangeDialog } from './change-dialog.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
+import { GroupEvents, Obstacles } from './group-events.ts'
 import { atLeast, isLate, lagText, lagTimeText, shownVerdict, stateName, totalLag, VerdictText } from './groups.ts'
 import { Jobs } from './jobs.ts'
 import { type Line, LineChart } from './line-chart.ts'
@@ -48,6 +50,7 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
     ),
     group === null || failure !== null ? h(Waiting, { failure, retry: reload }) : null,
     group === null ? null : h(GroupView, { group: failure === null ? group : withoutLag(group) }),
+    group === null && failure === null ? null : h(GroupEvents, { name, isGone: group === null }),
     open === 'move' && group !== null ? h(MoveOffsetsDialog, { group, onClose: close, onDone: reload }) : null,
     open === 'delete' && group !== null ? h(DeleteGroupDialog, { name, onClose: close }) : null,
   )
@@ -63,6 +66,11 @@ function GroupView({ group }: { group: Group }): JSX.Element {
   const { t, format } = useConsole()
   const { state, members, caughtUpSeconds } = group
   const verdict = shownVerdict(group)
+  // The usual advice would lead to the consumers' logs.
+  const isExplained =
+    (verdict === 'stuck' || verdict === 'stopped') &&
+    members !== 0 &&
+    (group.unassigned ?? group.blockedBy ?? group.removalLoop) !== undefined
   const hidesHistory = useIsHidden('commits')
   return h(
     'div',
@@ -74,9 +82,14 @@ function GroupView({ group }: { group: Group }): JSX.Element {
           { class: 'verdict' },
           h(VerdictText, { verdict }),
           ' ',
-          verdict === 'stopped' && (members ?? 0) > 0 ? t.silentMembers : t.verdictSentences[verdict],
+          isExplained
+            ? null
+            : verdict === 'stopped' && (members ?? 0) > 0
+              ? t.silentMembers
+              : t.verdictSentences[verdict],
           caughtUpSeconds === undefined ? null : [' ', t.caughtUpIn(format.span(caughtUpSeconds * 1_000))],
         ),
+    h(Obstacles, { group }),
     Array.from(
       Map.groupBy(group.offsets, ({ unknown }) => unknown),
       ([reason, { length }]) =>

@@ -1,10 +1,11 @@
 /** The English texts of the lists of clients. */
 import type { ClientGap } from '../api.ts'
 
-type GapTexts = Record<ClientGap['reason'], (brokers: string, ago: string) => string>
+type GapTexts = Record<ClientGap['reason'], (gap: { brokers: string; ago: string; of: string }) => string>
 
 export const englishClients = {
   title: 'Clients',
+  noun: 'clients',
   filter: 'Filter, such as acks=1',
   user: 'User',
   libraryExplained:
@@ -20,6 +21,7 @@ export const englishClients = {
   idempotent: 'idempotent',
   transactional: 'transactional',
   throttled: 'throttled',
+  closedIdle: 'disconnected when idle',
   group: (names: string) => `group ${names}`,
   shareGroup: (names: string) => `share group ${names}`,
   gets: (error: string) => `gets ${error}`,
@@ -38,12 +40,12 @@ export const englishClients = {
   incomplete: 'This list is incomplete.',
   brokers: (ids: readonly number[]) => `${ids.length === 1 ? 'Broker' : 'Brokers'} ${ids.join(', ')}`,
   gaps: {
-    stopped: (brokers) => `${brokers} stopped, so the clients there are unknown.`,
-    'no-response': (brokers) => `${brokers} did not answer, so the clients there are unknown.`,
-    unsupported: (brokers) => `${brokers} must be upgraded to report clients, so the clients there are unknown.`,
-    started: (brokers, ago) => `${brokers} started ${ago}, so earlier clients there are unknown.`,
-    evicted: (brokers, ago) =>
-      `${brokers} had too many clients, and forgot some that were last seen ${ago} or earlier.`,
-    removed: (brokers, ago) => `${brokers} left the cluster ${ago}, so earlier clients there are unknown.`,
+    stopped: ({ brokers, of }) => `${brokers} stopped, so the ${of} there are unknown.`,
+    'no-response': ({ brokers, of }) => `${brokers} did not answer, so the ${of} there are unknown.`,
+    unsupported: ({ brokers, of }) => `${brokers} must be upgraded to report ${of}, so the ${of} there are unknown.`,
+    started: ({ brokers, ago, of }) => `${brokers} started ${ago}, so earlier ${of} there are unknown.`,
+    evicted: ({ brokers, ago, of }) =>
+      `${brokers} had too many ${of}, and forgot some that were last seen ${ago} or earlier.`,
+    removed: ({ brokers, ago, of }) => `${brokers} left the cluster ${ago}, so earlier ${of} there are unknown.`,
   } as GapTexts,
 }

@@ -3,6 +3,7 @@ import type { englishClients } from './texts-clients-en.ts'
 
 export const chineseClients: typeof englishClients = {
   title: '客户端',
+  noun: '客户端',
   filter: '筛选，例如 acks=1',
   user: '用户',
   libraryExplained: '第二行是客户端自己报告的库名。有些库（例如 kafkajs）不报告名称。',
@@ -17,6 +18,7 @@ export const chineseClients: typeof englishClients = {
   idempotent: '幂等',
   transactional: '事务',
   throttled: '被限流',
+  closedIdle: '因空闲被断开',
   group: (names) => `消费组 ${names}`,
   shareGroup: (names) => `共享组 ${names}`,
   gets: (error) => `收到 ${error}`,
@@ -35,11 +37,11 @@ export const chineseClients: typeof englishClients = {
   incomplete: '此列表不完整。',
   brokers: (ids) => `Broker ${ids.join('、')}`,
   gaps: {
-    stopped: (brokers) => `${brokers} 已停止，其客户端未知。`,
-    'no-response': (brokers) => `${brokers} 未响应，其客户端未知。`,
-    unsupported: (brokers) => `${brokers} 需要升级才能报告客户端，其客户端未知。`,
-    started: (brokers, ago) => `${brokers} 于 ${ago}启动，更早的客户端未知。`,
-    evicted: (brokers, ago) => `${brokers} 的客户端过多，已丢弃 ${ago}或更早活动的部分客户端。`,
-    removed: (brokers, ago) => `${brokers} 于 ${ago}移出集群，更早的客户端未知。`,
+    stopped: ({ brokers, of }) => `${brokers} 已停止，其${of}未知。`,
+    'no-response': ({ brokers, of }) => `${brokers} 未响应，其${of}未知。`,
+    unsupported: ({ brokers, of }) => `${brokers} 需要升级才能报告${of}，其${of}未知。`,
+    started: ({ brokers, ago, of }) => `${brokers} 于 ${ago}启动，更早的${of}未知。`,
+    evicted: ({ brokers, ago, of }) => `${brokers} 的${of}过多，已丢弃 ${ago}或更早活动的部分${of}。`,
+    removed: ({ brokers, ago, of }) => `${brokers} 于 ${ago}移出集群，更早的${of}未知。`,
   },
 }

@@ -1,6 +1,7 @@
 import type { GroupProblemCode, ProblemCode, ProblemValues, ReasonCode } from '../api.ts'
 import { englishAccess } from './texts-access-en.ts'
 import { englishClients } from './texts-clients-en.ts'
+import { englishEvents } from './texts-events-en.ts'
 
 /**
  * The English UI strings. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already
@@ -653,6 +654,7 @@ export const english = {
     `This permanently deletes ${versionsText(versions)}. Existing records can no longer be decoded, unless another subject has the same schema.`,
 
   clients: englishClients,
+  events: englishEvents,
 
   // Access
   ...englishAccess,

@@ -5,6 +5,7 @@ import { CHINESE_SETTINGS } from './settings-zh.ts'
 import { chineseAccess } from './texts-access-zh.ts'
 import { chineseClients } from './texts-clients-zh.ts'
 import type { Texts } from './texts-en.ts'
+import { chineseEvents } from './texts-events-zh.ts'
 
 const ALL_RUNNING =
   '保存其副本的 broker 都在运行，但数据可能过时或缺失。请查看它们的日志，并确认挂载的是当前的磁盘。如要接受数据丢失，请参见 ottla cluster elect-leaders --unclean。'
@@ -115,8 +116,23 @@ export const chinese: Texts = {
       message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
       advice: task === 'link' ? '请运行 ottla link describe。' : '请查看该 broker 的日志。',
     }),
-    'group-stuck': ({ group, topic, unsubscribed }) =>
-      unsubscribed
+    'group-stuck': ({ group, topic, unsubscribed, unassigned, transaction, removed }) => {
+      if (unassigned)
+        return {
+          message: `消费组“${group}”订阅了主题“${topic}”，但它未分配给订阅者。`,
+          advice: '如果成员订阅了不同的主题，请让每个应用使用自己的消费组。',
+        }
+      if (transaction !== undefined)
+        return {
+          message: `消费组“${group}”在主题“${topic}”上等待未结束的事务 ${transaction}。`,
+          advice: '请让它的生产者提交，或重启生产者以中止该事务。',
+        }
+      if (removed !== undefined)
+        return {
+          message: `消费组“${group}”的成员（如 ${removed}）反复被移除，消费组没有进展。`,
+          advice: '请运行 ottla group describe，查看它们超过了哪个超时。',
+        }
+      return unsubscribed
         ? {
             message: `消费组“${group}”有主题“${topic}”的 offset，但没有成员订阅该主题。`,
             advice: '请启动缺少的消费者。如果消费组已不再使用该主题，请运行 ottla group delete-offsets。',
@@ -124,7 +140,8 @@ export const chinese: Texts = {
         : {
             message: `消费组“${group}”在主题“${topic}”上没有进展。`,
             advice: '请检查消费者是否在运行，以及其日志中是否有反复失败的消息。',
-          },
+          }
+    },
     'group-late': ({ group, minutes, topic, expired }) =>
       expired === undefined
         ? {
@@ -696,6 +713,7 @@ export const chinese: Texts = {
     `此操作会永久删除${versionsText(versions)}。除非其他 subject 有相同的 schema，否则已有记录将无法解码。`,
 
   clients: chineseClients,
+  events: chineseEvents,
 
   // Access
   ...chineseAccess,

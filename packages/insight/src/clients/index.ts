@@ -1,3 +1,4 @@
-/** The entry point for the list of clients: who writes and reads which topics. */
+/** The entry point for what the brokers remember: who writes and reads which topics, and the events of groups. */
 
 export { listClients } from './list-clients.ts'
+export { listEvents } from './list-events.ts'

@@ -12,7 +12,14 @@ const one = (...entries: ReturnType<typeof on>[]) => merged(...entries)[0]!
 test("a client's totals count each broker once, and its traffic counts each entry", () => {
   const library = { softwareName: 'rdkafka', softwareVersion: '2' }
   const first = { ...library, connections: 2, throttledRequests: 3, lastThrottleMs: 10, throttleAgeMs: 0 }
-  const second = { ...library, connections: 5, throttledRequests: 4, lastThrottleMs: 20, throttleAgeMs: 1500 }
+  const second = {
+    ...library,
+    connections: 5,
+    throttledRequests: 4,
+    lastThrottleMs: 20,
+    throttleAgeMs: 1500,
+    idleCloseAgeMs: 0,
+  }
   const [client, ...others] = merged(
     on(2, { ...second, topic: 'u', bytes: 100, bytesPerSecond: 1, firstAgeMs: 1900, lastAgeMs: 1200 }),
     on(2, { ...second, bytes: 20, bytesPerSecond: 2, firstAgeMs: 1500, lastAgeMs: 50, isReplicated: true }),
@@ -46,6 +53,7 @@ test("a client's totals count each broker once, and its traffic counts each entr
     ],
     errors: [],
     throttling: { requests: 7, lastMs: 1000, delayMs: 10 },
+    closedIdleMs: 2000,
   })
 })
 

@@ -38,6 +38,9 @@ function summaryOf(entries: readonly DatedEntry[]): ClientSummary {
   const { principal, clientId, address, softwareName: name, softwareVersion: version } = entries[0]!.entry
   // Each entry of a broker repeats that broker's totals of the client.
   const ofBrokers = [...new Map(entries.map((one) => [one.nodeId, one])).values()]
+  const closures = ofBrokers.flatMap(({ entry, nowMs }) =>
+    entry.idleCloseAgeMs < 0 ? [] : nowMs - entry.idleCloseAgeMs,
+  )
   return {
     principal,
     clientId,
@@ -49,6 +52,7 @@ function summaryOf(entries: readonly DatedEntry[]): ClientSummary {
     activities: activitiesOf(entries),
     errors: errorsOf(entries),
     throttling: throttlingOf(ofBrokers),
+    ...(closures.length > 0 && { closedIdleMs: Math.max(...closures) }),
   }
 }
 

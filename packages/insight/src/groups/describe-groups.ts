@@ -16,9 +16,10 @@ import {
   unconsumedTopics,
   withBacklog,
 } from './group-problems.ts'
+import { type Obstacles, obstaclesOf } from './obstacles.ts'
 import { describeApplication } from './streams-application.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'
-import { groupVerdict } from './verdict.ts'
+import { groupVerdict, worstOf } from './verdict.ts'
 
 /** With more groups than this, the list contains only names and states. */
 export const STATS_GROUPS_MAX = 100
@@ -105,7 +106,8 @@ async function readGroups(
   const found = await inParallel(groups, async (group) => {
     const committed = lags.get(group.groupId)!
     const all = committed instanceof Error ? null : await partitionsOf(access, group, committed).catch(() => null)
-    return all === null ? [] : [{ summary: summaryOf(group, all), partitions: all }]
+    if (all === null) return []
+    return [{ summary: withObstacles(summaryOf(group, all), await obstaclesOf(access, group, all)), partitions: all }]
   })
   return found.flat()
 }
@@ -156,7 +158,7 @@ export async function describe(access: GroupAccess, name: string): Promise<Group
     ),
   )
   return {
-    ...summaryOf(group!, lags),
+    ...withObstacles(summaryOf(group!, lags), await obstaclesOf(access, group!, lags)),
     ...(subtopologies === null
       ? {}
       : { subtopologies: subtopologies.map((one) => withoutPartialLag(one, withUnknownLag)) }),
@@ -209,6 +211,13 @@ function progressOf(
     unconsumed: all.filter(({ topic }) => unconsumed.has(topic)),
     shrinking,
   }
+}
+
+/** An unread topic and a loop of removals do not end by themselves, however young the waiting records are. */
+function withObstacles(summary: GroupSummary, obstacles: Obstacles): GroupSummary {
+  if (obstacles.unassigned === undefined && obstacles.removalLoop === undefined) return { ...summary, ...obstacles }
+  const { caughtUpSeconds: _, verdict, ...rest } = summary
+  return { ...rest, ...obstacles, verdict: worstOf([verdict ?? 'stuck', 'stuck']) }
 }
 
 function summaryOf(group: GroupDescription, rows: readonly PartitionLag[]): GroupSummary {

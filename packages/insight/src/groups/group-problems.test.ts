@@ -17,6 +17,9 @@ import { groupProblems, isStuck, leftTopics, withBacklog } from './group-problem
 
 const MINUTE_MS = 60_000
 const stuck = [{ topic: 't', partition: 0 }]
+const blocked = (ageMs: number) => ({
+  blockedBy: { ...stuck[0]!, offset: 1, transactionalId: 'import', producerId: 7, startMs: -ageMs, timeoutMs: 1 },
+})
 
 const PROBLEMS: [group: Partial<GroupSummary>, problem: string | null][] = [
   [{ lagSeconds: 300 }, null],
@@ -30,6 +33,13 @@ const PROBLEMS: [group: Partial<GroupSummary>, problem: string | null][] = [
   [{ lagSeconds: 901, protocol: 'share' }, null],
   [{ lagSeconds: 901, protocol: 'share', stuck }, 'warning group-stuck'],
   [{ lagSeconds: 0, verdict: 'ahead' }, 'warning group-ahead'],
+  [{ unassigned: ['t'] }, 'warning group-unassigned'],
+  [{ removalLoop: { clientId: 'a', lastMs: 0 } }, 'warning group-removal-loop'],
+  [{ ...blocked(300_000), unknownPartitions: 1 }, null],
+  [{ ...blocked(300_001), unknownPartitions: 1 }, 'warning group-blocked'],
+  [{ ...blocked(300_001), unknownPartitions: 1, members: 0 }, null],
+  [{ ...blocked(300_001), unknownPartitions: 1, lagSeconds: 301, stuck }, 'warning group-stuck'],
+  [blocked(300_001), null],
 ]
 
 for (const [fields, problem] of PROBLEMS) {
@@ -47,6 +57,26 @@ for (const [fields, problem] of PROBLEMS) {
     assert.deepEqual(found, problem === null ? [] : [problem])
   })
 }
+
+test('a stuck group names the transaction only if its members wait for it', () => {
+  const group = {
+    name: 'g',
+    state: 'Stable',
+    protocol: 'classic',
+    members: 1,
+    lag: 1,
+    lagSeconds: 301,
+    verdict: 'stuck',
+    stuck,
+  } as const
+  const { blockedBy } = blocked(1)
+  const named = (fields: Partial<GroupSummary>) =>
+    groupProblems([{ ...group, blockedBy, ...fields }], 0)[0]!.values.transaction
+  const others = [{ transactionalId: null }, { partition: 1 }, { topic: 'u' }].map((other) => ({
+    blockedBy: { ...blockedBy, ...other },
+  }))
+  assert.deepEqual([{}, { members: 0 }, ...others].map(named), ['import', undefined, '7', undefined, undefined])
+})
 
 async function open(stack: AsyncDisposableStack) {
   const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0 }))

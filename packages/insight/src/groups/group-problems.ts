@@ -3,7 +3,7 @@
  * effects.
  */
 import type { GroupDescription } from '@ottla/client/admin'
-import type { GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
+import type { BlockingTransaction, GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
 import type { PartitionLag } from './group-lag.ts'
 
 export const LATE_SECONDS = 300
@@ -107,19 +107,72 @@ export function keepsUpWithOldRecords(partitions: readonly PartitionLag[]): bool
 export function groupProblems(groups: readonly GroupSummary[], nowMs: number): GroupProblem[] {
   return groups
     .toSorted((a, b) => (b.lagSeconds ?? 0) - (a.lagSeconds ?? 0))
-    .flatMap((group) => [problemOf(group, nowMs), ...offsetProblems(group)].filter((one) => one !== null))
+    .flatMap((group) =>
+      [problemOf(group, nowMs), ...obstacleProblems(group, nowMs), ...offsetProblems(group)].filter(
+        (one) => one !== null,
+      ),
+    )
 }
 
-/** These kinds borrow the nearest code, because programs switch over the released codes. */
+/** The other kinds borrow the nearest code, because programs switch over the released codes. */
+function warningOf(name: string) {
+  return { severity: 'warning', subject: name, sinceMs: null, page: `/groups/${encodeURIComponent(name)}` } as const
+}
+
+function more({ length }: readonly unknown[]): string {
+  return length === 1 ? '' : ` and ${length - 1} more`
+}
+
+function* obstacleProblems(group: GroupSummary, nowMs: number): Generator<GroupProblem> {
+  const { name, unassigned, blockedBy, removalLoop } = group
+  const shared = { ...warningOf(name), code: 'group-stuck' } as const
+  const values = { group: name, minutes: 0 }
+  if (unassigned !== undefined)
+    yield {
+      ...shared,
+      kind: 'group-unassigned',
+      message: `Group "${name}" subscribes to topic ${unassigned[0]}${more(unassigned)}, which is not assigned to its subscribers.`,
+      advice: 'If its members subscribe to different topics, give each application its own group.',
+      values: { ...values, topic: unassigned[0]!, unassigned: true },
+    }
+  if (removalLoop !== undefined)
+    yield {
+      ...shared,
+      kind: 'group-removal-loop',
+      message: `Members of group "${name}", such as ${removalLoop.clientId}, are removed again and again, and it makes no progress.`,
+      advice: 'For the timeout that they exceed, run: ottla group describe',
+      values: { ...values, removed: removalLoop.clientId },
+    }
+  // A partition without a commit has no lag, and so is never stuck. Only a coordinator knows a transaction's age.
+  const isUnjudged = group.unknownPartitions !== undefined && group.members !== 0 && group.stuck === undefined
+  if (isUnjudged && blockedBy?.transactionalId != null && nowMs - blockedBy.startMs > LATE_SECONDS * 1000)
+    yield {
+      ...shared,
+      kind: 'group-blocked',
+      sinceMs: blockedBy.startMs,
+      ...blockedProblem(name, blockedBy),
+      values: { ...values, ...blockedValues(blockedBy) },
+    }
+}
+
+function blockedProblem(name: string, { topic, partition, transactionalId, producerId }: BlockingTransaction) {
+  const which = transactionalId === null ? `of producer ${producerId}` : `"${transactionalId}"`
+  return {
+    message: `Group "${name}" waits in partition ${topic}-${partition} for the open transaction ${which}.`,
+    advice:
+      transactionalId === null
+        ? 'Run: ottla transaction find-hanging'
+        : 'Make its producer commit, or restart the producer, which aborts it. Its consumers need no action.',
+  }
+}
+
+function blockedValues({ topic, transactionalId, producerId }: BlockingTransaction) {
+  return { topic, transaction: transactionalId ?? String(producerId) }
+}
+
 function* offsetProblems({ name, expired = [], unsubscribed = [] }: GroupSummary): Generator<GroupProblem> {
   if (isExpectedToLag(name)) return
-  const shared = {
-    severity: 'warning',
-    subject: name,
-    sinceMs: null,
-    page: `/groups/${encodeURIComponent(name)}`,
-  } as const
-  const more = ({ length }: readonly unknown[]): string => (length === 1 ? '' : ` and ${length - 1} more`)
+  const shared = warningOf(name)
   if (expired.length > 0) {
     const { topic } = expired[0]!
     const count = expired.reduce((sum, { offsets }) => sum + offsets, 0)
@@ -146,7 +199,7 @@ function* offsetProblems({ name, expired = [], unsubscribed = [] }: GroupSummary
 }
 
 function problemOf(
-  { name, protocol, verdict, members, lagSeconds, keepsUp = false, stuck = [] }: GroupSummary,
+  { name, protocol, verdict, members, lagSeconds, keepsUp = false, stuck = [], blockedBy }: GroupSummary,
   nowMs: number,
 ): GroupProblem | null {
   const seconds = lagSeconds ?? 0
@@ -165,13 +218,22 @@ function problemOf(
     code,
     values: { group: name, minutes, ...(stuck.length > 0 && { topic: stuck[0]!.topic, partitions: stuck.length }) },
   })
+  if (
+    blockedBy !== undefined &&
+    members !== 0 &&
+    stuck.some((one) => one.topic === blockedBy.topic && one.partition === blockedBy.partition)
+  ) {
+    const { message, advice } = blockedProblem(name, blockedBy)
+    const found = problem('group-stuck', message, advice)
+    return { ...found, values: { ...found.values, ...blockedValues(blockedBy) } }
+  }
   if (stuck.length > 0) {
     const { topic, partition } = stuck[0]!
     const others = stuck.length === 1 ? '' : ` and ${stuck.length - 1} more`
     const advice =
       members === 0
         ? 'It has no members. Start its application, or delete the group if it is no longer needed.'
-        : "Check its consumers' logs for a record that keeps failing, and look for a hanging transaction."
+        : "Check its consumers' logs for a record that keeps failing, and run: ottla group describe"
     return problem(
       'group-stuck',
       `Group "${name}" makes no progress in partition ${topic}-${partition}${others}.`,

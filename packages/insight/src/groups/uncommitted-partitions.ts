@@ -3,7 +3,7 @@
  * may have started at the end, or may be stuck on the first record.
  */
 import { listOffsets } from '@ottla/client'
-import { describeTopics, type GroupDescription } from '@ottla/client/admin'
+import { describeTopics } from '@ottla/client/admin'
 import { onTopic } from '../access/known-permissions.ts'
 import { isDenied } from '../records/readable-topics.ts'
 import { GROUP_MS_MAX, type GroupAccess, type PartitionLag } from './group-lag.ts'
@@ -13,13 +13,18 @@ interface Place {
   readonly partition: number
 }
 
+interface AssignedGroup {
+  readonly groupId: string
+  readonly members: readonly { readonly assignment: readonly Place[] }[]
+}
+
 /**
  * Returns a row for each assigned partition that is not in `committed`. A group without assignments is taken to consume
  * every partition of the topics in `committed`. Only a partition without records has a lag, which is 0.
  */
 export async function uncommittedPartitions(
   { client, memory }: GroupAccess,
-  { group, committed }: { group: Pick<GroupDescription, 'groupId' | 'members'>; committed: readonly Place[] },
+  { group, committed }: { group: AssignedGroup; committed: readonly Place[] },
 ): Promise<PartitionLag[]> {
   const known = new Set(committed.map(keyOf))
   const assigned = group.members.flatMap(({ assignment }) => assignment)

@@ -12,6 +12,7 @@ export function entryOf(fields: Partial<DatedEntry['entry']> = {}): DatedEntry['
     throttledRequests: 0,
     lastThrottleMs: 0,
     throttleAgeMs: -1,
+    idleCloseAgeMs: -1,
     kind: 'read',
     topic: 't',
     firstAgeMs: 0,

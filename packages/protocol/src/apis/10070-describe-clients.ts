@@ -41,6 +41,8 @@ export const DescribeClients = api(10_070, 'DescribeClients', { versions: [0, 0]
       /** The length and the age of the last throttling. The age is −1 if there was none. */
       lastThrottleMs:    int32,
       throttleAgeMs:     int64,
+      /** When the broker last closed one of its connections because of `connections.max.idle.ms`, or −1. */
+      idleCloseAgeMs:    int64.tag(0, 0).default(-1).ignorable(),
 
       /** `write`, `read`, `share-read`, `group` or `error`. */
       kind:              string,

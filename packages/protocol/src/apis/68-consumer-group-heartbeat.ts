@@ -23,6 +23,8 @@ export const ConsumerGroupHeartbeat = api(68, 'ConsumerGroupHeartbeat', {
     topicPartitions:      array({ topicId: uuid, partitions: array(int32) }).nullable().default(null),
     // An Ottla extension: requests `groupSessionTimeoutMs` in the response.
     wantsSessionTimeout:  bool.tag(10_000, 0).default(false).ignorable(),
+    // An Ottla extension: why the member joins or leaves, as KIP-800 defines for the classic protocol.
+    reason:               string.nullable().tag(10_001, 0).default(null).ignorable(),
   },
   response: {
     throttleTimeMs:      int32.default(0),

@@ -133,6 +133,7 @@ class ConsumerClient implements Client {
       subscribedTopicRegex: null,
       serverAssignor: null,
       wantsSessionTimeout: false,
+      reason: null,
       topicPartitions: null,
       ...parts,
     }

@@ -3,8 +3,10 @@
  * done in slices, so that neither an event loop turn nor a batch grows with the number of groups. This file also tracks
  * what remains to be checked.
  */
+
 import { DAY_MS, type DeletionTime, deletionMsOf } from '@ottla/base/time'
 import type { ImageChange, MetadataImage } from '@ottla/metadata'
+import type { CoordinatorEvent, EventPartition } from '../runtime/events.ts'
 import { type CoordinatorRecord, type Step, step, type TimerStart, together } from '../runtime/state-machine.ts'
 import { STEP_BYTES_MAX, STEP_RECORDS_MAX } from '../runtime/step-records.ts'
 import { type BytesByDay, bytesOfOffset, dayOf } from './dormant-offsets.ts'
@@ -123,7 +125,7 @@ export class Cleanup {
       }
     }
     if (this.#unseen.length === 0) this.#lastPass = this.#pass
-    const passed = step({ records: tombstones.records, rejected: () => this.nextPass() })
+    const passed = step({ records: tombstones.records, events: tombstones.events, rejected: () => this.nextPass() })
     return together([passed, ...ends, this.#unseen.length === 0 ? this.nextPass() : this.#nextSlice()])
   }
 
@@ -146,7 +148,16 @@ export class Cleanup {
       else isEvicted = true
       return fits
     }
-    const count = tombstones.take(offsets.expired(group, { ...time, retentionMs: retentionMs(groupId), keeps }))
+    const timeoutMs = retentionMs(groupId)
+    const partitions: EventPartition[] = []
+    const found = offsets.expired(group, { ...time, retentionMs: timeoutMs, keeps })
+    const count = tombstones.take(
+      found.map(({ expired, ...record }) => {
+        partitions.push(expired)
+        return record
+      }),
+    )
+    if (count > 0) tombstones.events.push({ cause: 'offsets-expired', name: groupId, partitions, timeoutMs })
     // With a full batch, the group is visited again.
     if (tombstones.isFull) return false
     for (const [day, more] of kept) bytes.set(day, (bytes.get(day) ?? 0) + more)
@@ -206,6 +217,7 @@ function newPass(firstKeptDay: number | null): DormantPass {
  */
 class TombstoneBatch {
   readonly records: CoordinatorRecord[] = []
+  readonly events: CoordinatorEvent[] = []
   #bytes = 0
 
   get isFull(): boolean {

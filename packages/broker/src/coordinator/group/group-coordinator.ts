@@ -7,13 +7,15 @@ import { type LimitUse, type Random, randomUuid, SampledLimit } from '@ottla/bas
 import { type Clock, deletionMs } from '@ottla/base/time'
 import { codecOf } from '@ottla/protocol/records'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
+import type { CoordinatorEvent } from '../runtime/events.ts'
 import { ALL_PENDING_IDS_MAX } from './classic/join-group.ts'
 import { dormantBytesMax, firstKeptDay } from './dormant-offsets.ts'
-import type { ListedGroup } from './group.ts'
+import type { Group, ListedGroup } from './group.ts'
 import type { ListFilters } from './group-admin.ts'
 import type { Dormancy } from './group-cleanup.ts'
 import { GroupMachine, type GroupProgress } from './group-machine.ts'
 import { type GroupSettings, GroupSettingsReader } from './group-settings.ts'
+import { RemovalLoops } from './removal-loops.ts'
 import type { Initialization } from './share/share-group-context.ts'
 import { StaleRequests } from './stale-requests.ts'
 
@@ -24,6 +26,10 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
   readonly settings: (groupId: string) => GroupSettings
   readonly #clock: Clock
   readonly #allPendingIds: SampledLimit
+  readonly #onEvent: CoordinatorParts['onEvent']
+  readonly #loops: RemovalLoops
+  /** The user of each group's first event that had one. It is charged for the events that no request causes. */
+  readonly #owners = new WeakMap<Group, string>()
 
   constructor(
     parts: CoordinatorParts & {
@@ -60,6 +66,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     super({
       ...parts,
       topicName: OFFSETS_TOPIC,
+      onEvent: (event) => this.#report(event),
       makeMachine: () =>
         new GroupMachine({
           environment,
@@ -78,6 +85,32 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     this.settings = settings
     this.#clock = parts.clock
     this.#allPendingIds = allPendingIds
+    this.#onEvent = parts.onEvent
+    this.#loops = new RemovalLoops({ clock: parts.clock, positionOf: (groupId) => this.#positionOf(groupId) })
+  }
+
+  #report(event: CoordinatorEvent): void {
+    const group = this.loadedMachine(event.name)?.groups.get(event.name)
+    const first = group && this.#owners.get(group)
+    if (group !== undefined && first === undefined && event.principal !== undefined)
+      this.#owners.set(group, event.principal)
+    for (const one of this.#loops.follow(event)) this.#onEvent?.({ ...one, owner: event.principal ?? first })
+  }
+
+  #positionOf(groupId: string): number | null {
+    const machine = this.loadedMachine(groupId)
+    if (machine === null || machine.groups.get(groupId)?.kind === 'share') return null
+    let sum = 0
+    for (const partitions of machine.offsetsOf(groupId).values())
+      for (const { offset } of partitions.values()) sum += offset
+    return sum
+  }
+
+  /** Returns −1 if the group has no offset there, and null unless this broker coordinates the group. */
+  committedOffset(groupId: string, { topic, partition }: { topic: string; partition: number }): number | null {
+    const machine = this.loadedMachine(groupId)
+    if (machine?.groups.has(groupId) !== true) return null
+    return machine.offsetsOf(groupId).get(topic)?.get(partition)?.offset ?? -1
   }
 
   override limits(): LimitUse[] {

@@ -150,6 +150,11 @@ export class GroupMachine implements Machine {
     return this.#offsets.count
   }
 
+  /** The group's committed offsets, by topic and partition. */
+  offsetsOf(groupId: string): ReadonlyMap<string, TopicOffsets> {
+    return this.#offsets.committedBy(groupId) ?? new Map()
+  }
+
   get dormantBytes(): BytesByDay {
     return this.#cleanup.dormantBytes
   }
@@ -163,7 +168,7 @@ export class GroupMachine implements Machine {
         groupId,
         members: group.memberCount(),
         subscribed,
-        offsets: this.#offsets.committedBy(groupId) ?? new Map(),
+        offsets: this.offsetsOf(groupId),
       }
     }
   }

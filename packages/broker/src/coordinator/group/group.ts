@@ -48,6 +48,7 @@ export interface Call<Request, Reply> {
 
 /** The sender of a request. */
 export interface Caller {
+  readonly principal: string
   readonly clientId: string
   /** The client's host in Kafka's format, for example `/127.0.0.1`. */
   readonly clientHost: string

@@ -3,8 +3,10 @@
  * heartbeats. All state that is sent to members is in the log, so a new coordinator resumes where the previous one
  * stopped. This file owns the members' timers.
  */
+import type { EventPartition } from '../runtime/events.ts'
 import { type Step, step, type TimerStart } from '../runtime/state-machine.ts'
 import type { GroupEnvironment } from './group.ts'
+import type { EventMember } from './member-events.ts'
 import type { TopicWatch } from './topic-watch.ts'
 
 export interface HeartbeatGroupParts {
@@ -14,8 +16,7 @@ export interface HeartbeatGroupParts {
   readonly watch: TopicWatch
 }
 
-interface TimedMember {
-  readonly memberId: string
+interface TimedMember extends EventMember {
   readonly epoch: number
   /** Absent in a share group, whose members revoke nothing. */
   readonly state?: string
@@ -27,11 +28,19 @@ interface TimedMember {
 const PURPOSES = ['session', 'rebalance', 'join', 'sync'] as const
 type TimerPurpose = (typeof PURPOSES)[number]
 
+const CAUSES = {
+  session: 'session-expired',
+  rebalance: 'rebalance-timed-out',
+  join: 'rebalance-timed-out',
+  sync: 'sync-timed-out',
+} as const
+
 interface Expiry {
   readonly memberId: string
   readonly purpose: TimerPurpose
   /** The member's epoch when the timer was started. */
   readonly epoch: number
+  readonly afterMs: number
 }
 
 export interface TimerContext {
@@ -53,6 +62,7 @@ export abstract class HeartbeatGroup<Member extends TimedMember> {
 
   protected abstract get members(): ReadonlyMap<string, Member>
   protected abstract remove(member: Member, nowMs: number): Step
+  protected abstract heldBy(member: Member): readonly EventPartition[]
 
   memberCount(): number {
     return this.members.size
@@ -71,11 +81,12 @@ export abstract class HeartbeatGroup<Member extends TimedMember> {
    * Removes the member whose timer has expired. A rebalance timeout is ignored if the member has completed its
    * revocation.
    */
-  protected readonly expired = ({ memberId, purpose, epoch }: Expiry, nowMs: number): Step => {
+  protected readonly expired = ({ memberId, purpose, epoch, afterMs: timeoutMs }: Expiry, nowMs: number): Step => {
     const member = this.members.get(memberId)
     if (member === undefined) return step()
     if (purpose === 'rebalance' && (member.state !== 'unrevoked' || member.epoch !== epoch)) return step()
-    return this.remove(member, nowMs)
+    const event = { cause: CAUSES[purpose], name: this.groupId, client: member, memberId, timeoutMs }
+    return { ...this.remove(member, nowMs), events: [{ ...event, partitions: this.heldBy(member) }] }
   }
 }
 
@@ -93,7 +104,7 @@ export function memberTimer(
   { purpose, afterMs }: { purpose: TimerPurpose; afterMs: number },
 ): TimerStart {
   const key = timerKey(groupId, memberId, purpose)
-  const fire = (nowMs: number) => expired({ memberId, purpose, epoch }, nowMs)
+  const fire = (nowMs: number) => expired({ memberId, purpose, epoch, afterMs }, nowMs)
   return { key, afterMs, startsOnceCommitted: purpose !== 'session', fire }
 }
 

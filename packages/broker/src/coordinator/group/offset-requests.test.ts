@@ -28,6 +28,7 @@ const GROUP: Partial<Group> = {
   subscribedTopics: () => new Set(['t']),
   checkCommit: () => ({ error: null, timers: [SESSION] }),
   checkFetch: () => null,
+  offsetAging: () => 'kept',
 }
 const UNSUBSCRIBED = { subscribedTopics: () => new Set(['u']) }
 const CONNECT = { kind: 'classic', protocolType: 'connect', subscribedTopics: () => null } as const

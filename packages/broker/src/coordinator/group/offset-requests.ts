@@ -20,6 +20,7 @@ import {
   type Ticket,
 } from '../runtime/state-machine.ts'
 import type { Call, Caller, CommitCheck, CommitRequest, Group, GroupEnvironment } from './group.ts'
+import { resetEvents } from './offset-resets.ts'
 import {
   type CommitReply,
   type CommitTopics,
@@ -82,12 +83,19 @@ export function commitOffsets(owner: OffsetOwner, { request, caller, ticket }: C
     : checkCommit(group, commitRequest(request, caller), nowMs)
   const { error, timers } = check
   const by = memberId === '' ? [caller.clientId, caller.clientHost] : [memberId]
+  const isOutsider = request.generationIdOrMemberEpoch < 0
+  const isFirst = isOutsider && owner.staleRequests.isFirst(committerOf(groupId, by), caller)
   const rejection = error ?? staleCommitError(owner, { groupId, topics, by, caller })
   if (rejection !== null) return step({ responses: [respond(ticket, rejectedCommit(request, rejection))] })
   const metadataLengthMax = owner.environment.settings(groupId).offsetMetadataBytesMax
   const { records, reply } = owner.offsets.commit({ groupId, topics, retentionTimeMs, metadataLengthMax, check }, nowMs)
   const responses = [respond(ticket, reply)]
-  return step({ records, timers, responses, rejected: rejectAndStartTimers({ responses }, timers) })
+  const events = isOutsider ? resetEvents(owner.offsets, group, { topics, reply, caller, isFirst }) : []
+  return step({ records, timers, responses, events, rejected: rejectAndStartTimers({ responses }, timers) })
+}
+
+function committerOf(groupId: string, by: RequestedCommit['by']): string {
+  return JSON.stringify(['commit', groupId, ...by])
 }
 
 interface RequestedCommit {
@@ -107,7 +115,7 @@ interface RequestedCommit {
 function staleCommitError({ staleRequests, offsets }: OffsetOwner, sent: RequestedCommit): ErrorName | null {
   const { groupId, topics, by, caller, producerId } = sent
   const wouldRewind = offsets.wouldRewind(groupId, topics, producerId)
-  const isRejected = staleRequests.isRejected(JSON.stringify(['commit', groupId, ...by]), caller, wouldRewind)
+  const isRejected = staleRequests.isRejected(committerOf(groupId, by), caller, wouldRewind)
   return isRejected ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
 }
 

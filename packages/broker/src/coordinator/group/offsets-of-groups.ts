@@ -14,6 +14,7 @@ import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from 
 import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
+import type { EventPartition } from '../runtime/events.ts'
 import type { CoordinatorRecord, RecordOrigin, TransactionEnd } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
 import type { CommitCheck, CommittedTopic, Group, OffsetAging } from './group.ts'
@@ -220,6 +221,12 @@ export class GroupOffsets {
     )
   }
 
+  /** Returns the committed offset, unless it belongs to an earlier topic of the same name. */
+  current(groupId: string, topic: CommittedTopic, partition: number): CommittedOffset | undefined {
+    const known = this.#committed.get(groupId, topic.name, partition)
+    return known === undefined || this.#isObsolete(known, topic) ? undefined : known
+  }
+
   /** With `requireStable`, returns UNSTABLE_OFFSET_COMMIT for offsets that an open transaction may change. */
   fetch(groupId: string, topics: FetchTopics, requireStable: boolean): FetchedTopics {
     const reading = this.reading(groupId, requireStable)
@@ -304,13 +311,13 @@ export class GroupOffsets {
   }
 
   /**
-   * Yields tombstones for expired offsets. An offset does not expire while a live member subscribes to its topic, or
+   * Yields the expired offsets with their tombstones. An offset does not expire while a live member subscribes to its topic, or
    * while an open transaction may change it. `keeps` decides on each offset that has outlasted the broker's retention.
    */
   *expired(
     group: Group,
     { keeps, ...age }: RetentionTime & { readonly keeps?: (committed: CommittedOffset, sinceMs: number) => boolean },
-  ): Generator<CoordinatorRecord> {
+  ): Generator<CoordinatorRecord & { readonly expired: EventPartition }> {
     const aging = group.offsetAging()
     if (aging === 'kept') return
     for (const [topic, partitions] of this.#committed.topicsOf(group.groupId) ?? []) {
@@ -319,7 +326,8 @@ export class GroupOffsets {
         const sinceMs = unusedSinceMs(committed, aging)
         if (!isOverdue(committed, sinceMs, age) || this.isUnstable(group.groupId, topic, partition)) continue
         if (committed.expireTimestampMs === -1 && keeps?.(committed, sinceMs)) continue
-        yield groupTombstone('offsetCommit', { group: group.groupId, topic, partition })
+        const tombstone = groupTombstone('offsetCommit', { group: group.groupId, topic, partition })
+        yield { ...tombstone, expired: { topic, partition, fromOffset: committed.offset } }
       }
     }
   }

@@ -23,6 +23,11 @@ export class StaleRequests {
   /** Ordered by the time of each client's last request. */
   readonly #clients = new BoundedMap<string, Client>(CLIENTS_MAX)
 
+  /** Whether this is the client's first request on a new connection. Must be called before `isRejected`. */
+  isFirst(client: string, { connectionId }: Pick<Caller, 'connectionId'>): boolean {
+    return connectionId > (this.#clients.get(client)?.newest ?? -1)
+  }
+
   /**
    * Whether to reject the request. `client` identifies the sender and the subject of its request. `wouldUndo` is true
    * if a stale duplicate would undo a change.

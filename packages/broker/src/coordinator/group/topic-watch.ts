@@ -51,3 +51,10 @@ export class TopicWatch {
     for (const watcher of this.#watchers.get(change.name) ?? []) watcher.topicsChanged(change)
   }
 }
+
+/** The limit on the changed topics that a group remembers for the event of its next epoch. */
+const CHANGED_TOPICS_MAX = 100
+
+export function noteChange(changed: Set<string>, { name }: TopicChange): void {
+  if (changed.size < CHANGED_TOPICS_MAX) changed.add(name)
+}

@@ -26,6 +26,7 @@ import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Codec } from '@ottla/protocol/records'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
+import type { CoordinatorEvent } from './events.ts'
 import { InternalTopic, type InternalTopicOptions } from './internal-topic.ts'
 import { MachineRunner, type RunnerEnd } from './machine-runner.ts'
 import { ALL_PARKED_STEPS_MAX, PARKED_STEPS_MAX } from './parked-responses.ts'
@@ -48,6 +49,8 @@ const LOADS_MAX = 4
 export interface CoordinatorParts extends WithProbes, Omit<InternalTopicOptions, 'topicName'> {
   readonly clock: Clock
   readonly timers: Timers
+  /** Receives each event that has taken effect. */
+  readonly onEvent?: ((event: CoordinatorEvent) => void) | undefined
 }
 
 export interface CoordinatorOptions<M extends Machine> extends CoordinatorParts {
@@ -222,6 +225,12 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   committedMachine(key: string): M | null {
     const runner = this.#runnerOf(key)
     return typeof runner !== 'string' && runner.isCommitted ? runner.machine : null
+  }
+
+  /** Returns the state machine whether or not its state is committed, or null if none is loaded for the key. */
+  protected loadedMachine(key: string): M | null {
+    const runner = this.#runnerOf(key)
+    return typeof runner === 'string' ? null : runner.machine
   }
 
   /** The parked responses of all partitions, and of the one that has the most. */

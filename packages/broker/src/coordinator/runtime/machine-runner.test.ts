@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProtocolError } from '@ottla/protocol'
 import { LEADER, PartitionFixture } from '../../testing/partition-fixture.ts'
+import type { CoordinatorEvent } from './events.ts'
 import { MachineRunner } from './machine-runner.ts'
 import { type Machine, respond, step } from './state-machine.ts'
 
@@ -60,5 +61,41 @@ for (const [rule, event, outcome] of EVENTS) {
     await event(fixture)
     await time.run(10)
     assert.deepEqual(outcomes, { write: outcome, all: outcome, changed: outcome, unchanged: 'done' })
+  })
+}
+
+const REPORTS: [rule: string, event: (fixture: PartitionFixture) => unknown, reported: string[]][] = [
+  ['wait while a write is not committed', ({ parts }) => parts.time.run(COMMIT_TIMEOUT_MS), ['before']],
+  [
+    'keep their order, however late the write is committed',
+    ({ parts }) => parts.time.run(2 * COMMIT_TIMEOUT_MS).then(() => parts.disk.releaseSyncs()),
+    ['before', 'written', 'after'],
+  ],
+  ['are dropped when another broker takes over', EVENTS[3]![1], ['before']],
+]
+
+for (const [rule, event, expected] of REPORTS) {
+  test(`events ${rule}`, async () => {
+    const fixture = await PartitionFixture.open()
+    const { time, logger, disk } = fixture.parts
+    const reported: string[] = []
+    const runner = new MachineRunner({
+      partition: fixture.partition,
+      machine: MACHINE,
+      clock: time,
+      timers: time,
+      logger,
+      settings: () => ({ commitTimeoutMs: COMMIT_TIMEOUT_MS, codec: 'none', appendsUnderMinIsr: true }),
+      onEnd: () => {},
+      onEvent: ({ name }) => reported.push(name),
+    })
+    disk.holdSyncs()
+    for (const name of ['before', 'written', 'after']) {
+      const events: CoordinatorEvent[] = [{ cause: 'member-left', name }]
+      runner.notify(() => step({ records: name === 'written' ? records : [], events }))
+    }
+    await event(fixture)
+    await time.run(10)
+    assert.deepEqual(reported, expected)
   })
 }

@@ -21,6 +21,7 @@
  * - Transactions: the records are rejected, and so is every request whose response would have to wait. The producer
  *   gets the error immediately, instead of timing out.
  */
+
 import { assert, deferred, type SharedLimit } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
@@ -32,6 +33,7 @@ import type { TransactionMarker } from '../../partition/leader/partition-request
 import type { Partition } from '../../partition/partition.ts'
 import { CommittedResponses } from './committed-responses.ts'
 import { Deadlines } from './deadlines.ts'
+import type { CoordinatorEvent } from './events.ts'
 import { ParkedResponses, rejectResponses } from './parked-responses.ts'
 import { ParkedTimers } from './parked-timers.ts'
 import {
@@ -48,6 +50,7 @@ import {
   type TimerStart,
 } from './state-machine.ts'
 import { isLoss, isStepCommitted, mappedWriteError } from './step-outcomes.ts'
+import { UncommittedEvents } from './uncommitted-events.ts'
 
 /**
  * The maximum number of consecutive rejections. The fallback step that a state machine returns after a rejection may be
@@ -86,6 +89,8 @@ export interface MachineRunnerOptions<M extends Machine> extends WithProbes {
     readonly codec: Codec
     readonly appendsUnderMinIsr: boolean
   }
+  /** Receives each event that has taken effect. */
+  readonly onEvent?: ((event: CoordinatorEvent) => void) | undefined
   /** Called once. */
   readonly onEnd: (end: RunnerEnd) => void
 }
@@ -99,6 +104,7 @@ export class MachineRunner<M extends Machine> {
   readonly #parked: ParkedResponses
   readonly #deadlines: Deadlines
   readonly #parkedTimers = new ParkedTimers()
+  readonly #events = new UncommittedEvents()
   readonly #work = new Map<string, Job>()
   /** The state machine has applied all records below this offset. */
   #stateEndOffset: number
@@ -223,7 +229,20 @@ export class MachineRunner<M extends Machine> {
     for (const key of next.cancelled) this.#cancelTimer(key)
     for (const timer of next.timers) this.#startTimer(timer, next)
     for (const work of next.work) this.#startWork(work)
+    if (next.events.length > 0) this.#events.add(next.events, next.records.length > 0 ? this.#stateEndOffset : 0)
+    this.#reportEvents()
     this.#respond(next)
+  }
+
+  /** Events take the path of a response, because a deposed coordinator also sees its members' sessions expire. */
+  #reportEvents(): void {
+    if (this.#events.isEmpty) return
+    const events = this.#events.passed(this.#partition.highWatermark)
+    if (events.length === 0) return
+    const resolve = (): void => {
+      for (const event of events) this.#options.onEvent?.(event)
+    }
+    this.#committed.send([respond({ resolve, reject: () => undefined }, null)])
   }
 
   /** Appends and applies the step's records. Returns null on success, and otherwise the error. */
@@ -336,6 +355,7 @@ export class MachineRunner<M extends Machine> {
     const { isLeader, isOffline, highWatermark, leaderRole } = this.#partition
     if (!isLeader || isOffline) return this.end('lost')
     for (const timer of this.#parkedTimers.passed(highWatermark)) this.#deadlines.start(timer)
+    this.#reportEvents()
     this.#parked.passed(highWatermark)
     // The followers have left for a leader that this broker may not learn of, so the parked requests could only time
     // out.

@@ -19,6 +19,7 @@
 import type { ImageChange } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
+import type { CoordinatorEvent } from './events.ts'
 
 /**
  * A record for an internal topic, before it is appended. The key starts with an int16 type, and the value with an int16
@@ -110,9 +111,11 @@ export interface Step {
   /** Keys of timers to cancel before `timers` are started. Unknown keys are ignored. */
   readonly cancelled: readonly string[]
   readonly work: readonly BackgroundWork[]
+  /** Reported once the records are committed. */
+  readonly events: readonly CoordinatorEvent[]
   /**
-   * Called if the log rejects the records. Nothing was applied, and the responses, timers and work of this step are
-   * discarded. If null, every ticket in `responses` is rejected with the error.
+   * Called if the log rejects the records. Nothing was applied, and the responses, timers, work and events of this step
+   * are discarded. If null, every ticket in `responses` is rejected with the error.
    */
   readonly rejected: ((error: ErrorName) => Step) | null
   /**
@@ -173,6 +176,7 @@ const NOTHING: Step = {
   timers: [],
   cancelled: [],
   work: [],
+  events: [],
   rejected: null,
   requiredHighWatermark: null,
 }
@@ -229,6 +233,7 @@ export function together(steps: readonly Step[]): Step {
     timers: [...timers.values()],
     cancelled: [...cancelled],
     work: steps.flatMap(({ work }) => work),
+    events: steps.flatMap(({ events }) => events),
     rejected: steps.find(({ rejected }) => rejected !== null)?.rejected ?? null,
     requiredHighWatermark: highestRequired(
       steps.filter(({ responses, timers }) => responses.length > 0 || timers.some(startsOnceCommitted)),

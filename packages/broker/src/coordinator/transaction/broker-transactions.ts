@@ -33,6 +33,7 @@ export interface TransactionsOptions extends WithProbes {
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
   readonly lines: BrokerConnections
+  readonly onEvent?: TransactionCoordinatorOptions['onEvent']
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger

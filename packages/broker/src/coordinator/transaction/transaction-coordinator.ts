@@ -19,7 +19,7 @@ import type {
 } from './decisions.ts'
 import { MarkerDelivery, type MarkerDeliveryOptions } from './marker-delivery.ts'
 import { isPrepared, type Transaction, type TransactionVersion } from './transaction.ts'
-import { type RetryReason, TransactionMachine } from './transaction-machine.ts'
+import { type RetryReason, type Sent, TransactionMachine } from './transaction-machine.ts'
 
 export const TRANSACTION_TOPIC = '__transaction_state'
 
@@ -56,7 +56,7 @@ const NEW_PRODUCER_WAIT_MS = 500
 /** The maximum number of attempts to process one request. */
 const ATTEMPTS_MAX = 4
 
-type Identified<Request> = Request & { readonly transactionalId: string }
+type Identified<Request> = Request & Sent
 
 export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   readonly #options: TransactionCoordinatorOptions
@@ -93,7 +93,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     })
   }
 
-  initProducerId(request: InitProducerIdRequest): Promise<ProducerIdAndEpoch> {
+  initProducerId(request: Identified<InitProducerIdRequest>): Promise<ProducerIdAndEpoch> {
     return this.#decided(
       { ...request, waitMs: NEW_PRODUCER_WAIT_MS },
       (newProducerId) => (machine, ticket, nowMs) =>

@@ -16,6 +16,7 @@ import type { WithProbes } from '@ottla/base/probes'
 import { deletionMsOf } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { unrecordedNext } from '../../legacy/unrecorded-transactions.ts'
+import type { CoordinatorEvent, EventSender } from '../runtime/events.ts'
 import {
   type CoordinatorRecord,
   type Machine,
@@ -75,6 +76,12 @@ export interface TransactionMachineOptions extends WithProbes {
   readonly onPrepared: (transaction: Transaction) => void
 }
 
+/** A request about a transactional id. It has no sender if a partition leader sends it for the producer. */
+export interface Sent {
+  readonly transactionalId: string
+  readonly sender?: EventSender
+}
+
 /** What the caller must do before it retries; see `Decision`. */
 export type RetryReason = 'needs producer id' | 'markers in flight'
 
@@ -95,6 +102,8 @@ const NO_TIMEOUT_MS = 2_147_483_647
 export class TransactionMachine implements Machine {
   readonly #options: TransactionMachineOptions
   readonly #transactions = new Map<string, Transaction>()
+  /** The client of each id, for its events. It is not in the log, so a new coordinator learns it from a request. */
+  readonly #producers = new Map<string, EventSender>()
 
   constructor(options: TransactionMachineOptions) {
     this.#options = options
@@ -109,8 +118,9 @@ export class TransactionMachine implements Machine {
     const decoded = decodeTransactionRecord(record)
     if (decoded === null) return
     const { transactionalId, transaction } = decoded
-    if (transaction === null) this.#transactions.delete(transactionalId)
-    else this.#transactions.set(transactionalId, transaction)
+    if (transaction !== null) return void this.#transactions.set(transactionalId, transaction)
+    this.#transactions.delete(transactionalId)
+    this.#producers.delete(transactionalId)
   }
 
   /** Does nothing, because the transaction log's own records are never transactional. */
@@ -154,24 +164,25 @@ export class TransactionMachine implements Machine {
   }
 
   initProducerId(
-    request: InitProducerIdRequest & { readonly newProducerId: number | null },
+    request: InitProducerIdRequest & Sent & { readonly newProducerId: number | null },
     ticket: Ticket<ProducerIdAndEpoch | RetryReason>,
     nowMs: number,
   ): Step {
     const context = this.#context(nowMs, request.newProducerId)
-    return this.#applyDecision(
-      decideInitProducerId(this.#transactions.get(request.transactionalId), request, context),
-      ticket,
-    )
+    const { transactionalId: name, expected, sender } = request
+    const present = this.#transactions.get(name)
+    const other = this.#producers.get(name)
+    const decision = decideInitProducerId(present, request, context)
+    const decided = this.#applyDecision(decision, ticket, request)
+    // A producer that sends its own epoch replaces nobody.
+    if (decision.kind !== 'changed' || present === undefined || expected !== null) return decided
+    const cause = present.state === 'Ongoing' ? 'transaction-fenced' : 'producer-replaced'
+    return { ...decided, events: [{ cause, name, client: sender, principal: sender?.principal, other }] }
   }
 
-  addPartitions(
-    request: AddPartitionsRequest & { readonly transactionalId: string },
-    ticket: Ticket<null | RetryReason>,
-    nowMs: number,
-  ): Step {
+  addPartitions(request: AddPartitionsRequest & Sent, ticket: Ticket<null | RetryReason>, nowMs: number): Step {
     const present = this.#transactions.get(request.transactionalId)
-    return this.#applyDecision(decideAddPartitions(present, request, { nowMs }), ticket)
+    return this.#applyDecision(decideAddPartitions(present, request, { nowMs }), ticket, request)
   }
 
   /**
@@ -185,12 +196,16 @@ export class TransactionMachine implements Machine {
   }
 
   end(
-    request: EndRequest & { readonly transactionalId: string; readonly newProducerId: number | null },
+    request: EndRequest & Sent & { readonly newProducerId: number | null },
     ticket: Ticket<ProducerIdAndEpoch | RetryReason>,
     nowMs: number,
   ): Step {
     const context = this.#context(nowMs, request.newProducerId)
-    return this.#applyDecision(decideEnd(this.#transactions.get(request.transactionalId), request, context), ticket)
+    return this.#applyDecision(
+      decideEnd(this.#transactions.get(request.transactionalId), request, context),
+      ticket,
+      request,
+    )
   }
 
   /**
@@ -207,7 +222,7 @@ export class TransactionMachine implements Machine {
     return step({ timers: [this.#completionTimer(completed)] })
   }
 
-  #applyDecision<Reply>(decision: Decision<Reply>, ticket: Ticket<Reply | RetryReason>): Step {
+  #applyDecision<Reply>(decision: Decision<Reply>, ticket: Ticket<Reply | RetryReason>, { sender }: Sent): Step {
     switch (decision.kind) {
       case 'rejected':
         return step({ responses: [rejection(ticket, decision.error)] })
@@ -219,6 +234,7 @@ export class TransactionMachine implements Machine {
       case 'changed': {
         const { next, reply } = decision
         assertChange(this.#transactions.get(next.transactionalId), next)
+        if (sender !== undefined && !isError(reply)) this.#producers.set(next.transactionalId, sender)
         const given = isError(reply) ? rejection(ticket, reply.error) : respond(ticket, reply)
         return this.#change(next, [given])
       }
@@ -304,8 +320,14 @@ export class TransactionMachine implements Machine {
         ...prepared.map((transaction) => this.#markerRetryTimer(transaction)),
         this.#nextTimeouts(records.nextMs),
       ],
+      events: prepared.map((transaction) => this.#timeoutEvent(transaction)),
       rejected: () => step({ timers: [this.#nextTimeouts()] }),
     })
+  }
+
+  #timeoutEvent({ transactionalId: name, timeoutMs }: Transaction): CoordinatorEvent {
+    const client = this.#producers.get(name)
+    return { cause: 'transaction-timed-out', name, client, principal: client?.principal, timeoutMs }
   }
 
   #nextExpiry(afterMs = this.#options.settings().expiryCheckMs): TimerStart {

@@ -8,10 +8,10 @@ import { shortened } from '@ottla/base'
 import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { ACL_OPERATIONS, ACL_PERMISSIONS, ProtocolError } from '@ottla/protocol'
+import { RateLimitedLog } from '../../clients/rate-limited-log.ts'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { ClientIdentity } from '../request/client-identity.ts'
 import type { RequestContext } from '../request/handler.ts'
-import { RateLimitedLog } from './rate-limited-log.ts'
 import { fieldsOf } from './rejection-log.ts'
 
 /** The maximum number of resource names in a log line. One request may change thousands of resources. */

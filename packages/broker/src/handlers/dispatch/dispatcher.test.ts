@@ -16,6 +16,7 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-token.ts'
+import { LINES_MAX } from '../../clients/rate-limited-log.ts'
 import { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { allowAll } from '../../security/authorizer.ts'
 import { BrokerFixture, fetchRequest } from '../../testing/broker-fixture.ts'
@@ -25,7 +26,6 @@ import { requestBytes } from '../../testing/raw-client.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
 import { type Handled, lazy, type ServedApi } from '../request/handler.ts'
 import { type EncodedReply, RequestDispatcher } from './dispatcher.ts'
-import { LINES_MAX } from './rate-limited-log.ts'
 
 const APIS = await loadedApis()
 

@@ -6,6 +6,7 @@
  * If a handler throws a ProtocolError, the client receives the API's error response with that error code. Any other
  * error is logged, and the client receives UNKNOWN_SERVER_ERROR.
  */
+
 import { Counter, Histogram, type LimitUse } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { MessagePart } from '@ottla/base/sending'
@@ -28,16 +29,19 @@ import {
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import type { ClientActivity } from '../../clients/client-activity.ts'
+import type { EventHistory } from '../../clients/event-history.ts'
+import { RateLimitedLog } from '../../clients/rate-limited-log.ts'
+import { EVENT_FINDERS } from '../../clients/response-events.ts'
 import { GROUP_RECORDERS, recordRejections } from '../../clients/response-facts.ts'
 import type { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { unsupportedApiVersions } from '../18-api-versions.ts'
 import { type ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
+import { senderOf } from '../request/group-requests.ts'
 import { ConnectionCloseError, type Handled, type LazyApi, type ServedApi } from '../request/handler.ts'
 import type { AuditedAccess } from './audited-access.ts'
 import type { AuditedRequests } from './audited-requests.ts'
 import { ChangeLog, isChange } from './change-log.ts'
 import { OutdatedClients, ReportedClientError } from './outdated-clients.ts'
-import { RateLimitedLog } from './rate-limited-log.ts'
 import { RejectionLog, type TopicNameOf } from './rejection-log.ts'
 import { RequestQuotas } from './request-quotas.ts'
 import { RequestSplitter, requestElementsMax, WHOLE_MAX } from './request-splitter.ts'
@@ -98,6 +102,7 @@ interface Route extends RequestCounters {
   readonly isChange: boolean
   readonly pipelining: Pipelining | null
   readonly recordGroup: (typeof GROUP_RECORDERS)[string]
+  readonly findEvents: (typeof EVENT_FINDERS)[string]
   readonly versions: VersionRange
   /** For a lazily loaded API, this is null until its module has been imported. */
   served: ServedApi | null
@@ -140,6 +145,7 @@ export interface DispatcherOptions {
   readonly topicName?: TopicNameOf
   /** Receives the groups, errors and throttling of clients. */
   readonly clients?: ClientActivity
+  readonly events?: EventHistory
   /** Set if the broker has an audit trail. */
   readonly audit?: Pick<AuditedRequests, 'served' | 'denied'> | undefined
   /** Set if the audit trail records the reads and writes of some topics. */
@@ -158,6 +164,7 @@ export class RequestDispatcher {
   readonly #changes: ChangeLog
   readonly #audit: DispatcherOptions['audit']
   readonly #clients: ClientActivity | undefined
+  readonly #events: EventHistory | undefined
   readonly #access: DispatcherOptions['access']
   /** Null if quotas are not enforced. */
   readonly #quotas: RequestQuotas | null
@@ -180,6 +187,7 @@ export class RequestDispatcher {
     this.#clusterPartitions = options.clusterPartitions
     this.#audit = options.audit
     this.#clients = options.clients
+    this.#events = options.events
     this.#access = options.access
     for (const given of options.served) {
       const served = options.audit?.served(given) ?? given
@@ -190,6 +198,7 @@ export class RequestDispatcher {
         isChange: isChange(api.name),
         pipelining: PIPELINED[api.name] ?? null,
         recordGroup: GROUP_RECORDERS[api.name],
+        findEvents: EVENT_FINDERS[api.name],
         versions,
         served: isLazy ? null : served,
         loading: null,
@@ -396,6 +405,18 @@ export class RequestDispatcher {
     return { admitsNext, hold, reply: encoded }
   }
 
+  /** Must be called before a connection is closed because of `connections.max.idle.ms`. */
+  closesIdle({ connectionId }: ClientIdentity): void {
+    this.#clients?.closesIdle(connectionId)
+  }
+
+  #recordEvents({ route, context, request }: Call, reply: Reply): void {
+    for (const event of route.findEvents!(request, reply)) {
+      this.#events?.record({ ...event, client: senderOf(context), principal: context.principal })
+      if (event.error !== undefined) this.#clients?.of(context)?.failed(route.api.name, '', errorCode(event.error))
+    }
+  }
+
   #encode(call: Call, reply: Reply | null, release: EncodedReply['release']): EncodedReply | null {
     const { route, context, client } = call
     const nowMs = this.#clock.monotonicMs()
@@ -415,6 +436,7 @@ export class RequestDispatcher {
         recordRejections(this.#clients, { api: route.api.name, context, rejections })
     }
     if (this.#clients) route.recordGroup?.(this.#clients, call, reply)
+    if (route.findEvents !== undefined) this.#recordEvents(call, reply)
     if (route.isChange) this.#changes.note(route.api.name, client, { request: call.request, reply })
     try {
       const parts = this.#partsOf(call, reply)

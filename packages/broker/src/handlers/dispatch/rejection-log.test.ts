@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { errorCode } from '@ottla/protocol'
+import { LINES_MAX } from '../../clients/rate-limited-log.ts'
 import { allowAll } from '../../security/authorizer.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
-import { LINES_MAX } from './rate-limited-log.ts'
 import { RejectionLog, rejectionsIn } from './rejection-log.ts'
 
 const client = new ClientIdentity({

@@ -8,8 +8,8 @@ import { shortened } from '@ottla/base'
 import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { type ErrorName, errorName } from '@ottla/protocol'
+import { RateLimitedLog } from '../../clients/rate-limited-log.ts'
 import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
-import { RateLimitedLog } from './rate-limited-log.ts'
 
 /**
  * Limits on the errors collected and on the objects visited when a response is scanned, because a request may list

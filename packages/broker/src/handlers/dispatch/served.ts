@@ -77,6 +77,9 @@ import { DescribeBalancer } from '@ottla/protocol/apis/10040-describe-balancer.t
 import { DescribeStrays } from '@ottla/protocol/apis/10050-describe-strays.ts'
 import { RemoveStrays } from '@ottla/protocol/apis/10051-remove-strays.ts'
 import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
+import { DescribeEvents } from '@ottla/protocol/apis/10071-describe-events.ts'
+import { ReportOutOfRange } from '@ottla/protocol/apis/10072-report-out-of-range.ts'
+import { DescribeActiveSegments } from '@ottla/protocol/apis/10073-describe-active-segments.ts'
 import { produce } from '../00-produce.ts'
 import { fetch } from '../01-fetch.ts'
 import { listOffsets } from '../02-list-offsets.ts'
@@ -261,6 +264,11 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     lazy(DescribeStrays, async () => (await import('../10050-describe-strays.ts')).describeStrays(parts)),
     lazy(RemoveStrays, async () => (await import('../10051-remove-strays.ts')).removeStrays(parts)),
     lazy(DescribeClients, async () => (await import('../10070-describe-clients.ts')).describeClients(parts)),
+    lazy(DescribeEvents, async () => (await import('../10071-describe-events.ts')).describeEvents(parts)),
+    lazy(ReportOutOfRange, async () => (await import('../10072-report-out-of-range.ts')).reportOutOfRange(parts)),
+    lazy(DescribeActiveSegments, async () =>
+      (await import('../10073-describe-active-segments.ts')).describeActiveSegments(parts),
+    ),
     probeDisks(parts),
     probeReplica(parts),
   ]

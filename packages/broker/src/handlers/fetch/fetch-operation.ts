@@ -48,6 +48,7 @@ const GRANT_DIVISOR = 4
 const ENDPOINTS_FROM = 16
 /** The errors with which a partition's response names its current leader. */
 const ERRORS_WITH_LEADER = new Set([errorCode('NOT_LEADER_OR_FOLLOWER'), errorCode('FENCED_LEADER_EPOCH')])
+const OUT_OF_RANGE = errorCode('OFFSET_OUT_OF_RANGE')
 
 export class FetchOperation implements PartitionFetch {
   // What partition-read.ts needs: see `PartitionFetch`.
@@ -510,8 +511,9 @@ export class FetchOperation implements PartitionFetch {
     // includes the value again.
     target.highWatermark = response.divergingEpoch ? -1 : response.highWatermark
     target.logStartOffset = response.logStartOffset ?? -1
-    if (!this.isFollower)
-      this.parts.clients.of(this.request.context)?.read(target.requested, lease.bytes, response.errorCode)
+    const activity = this.isFollower ? null : this.parts.clients.of(this.request.context)
+    activity?.read(target.requested, lease.bytes, response.errorCode)
+    if (response.errorCode === OUT_OF_RANGE) activity?.outOfRange(partition!, target.requested.readOffset)
     if (lease.bytes === 0) return
     if (!this.isFollower) {
       partition!.traffic.outBytes += lease.bytes

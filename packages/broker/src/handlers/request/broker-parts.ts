@@ -2,6 +2,7 @@
  * The broker components that handlers use. `broker.ts` creates all of them, and each handler selects only the
  * components that it needs.
  */
+
 import type { ByteBudget, Random } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -9,6 +10,8 @@ import type { BrokerConfig } from '@ottla/config'
 import type { DeletedTopics, MetadataImage, SupportedFeature } from '@ottla/metadata'
 import type { ProtocolError } from '@ottla/protocol'
 import type { ClientActivity } from '../../clients/client-activity.ts'
+import type { EventHistory } from '../../clients/event-history.ts'
+import type { OutOfRangeReports } from '../../clients/out-of-range.ts'
 import type { AlterConfig, ControllerClient, Outcome } from '../../cluster/commands/controller-client.ts'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { ElectionOutlook } from '../../cluster/controller/leader-election-plans.ts'
@@ -82,6 +85,9 @@ export interface BrokerParts {
   readonly shareDelivery: ShareDelivery
   /** Remembers which clients write and read which topics. */
   readonly clients: ClientActivity
+  /** Remembers the recent events of groups and transactional ids. */
+  readonly events: EventHistory
+  readonly outOfRange: OutOfRangeReports
   /** The metrics that clients push. */
   readonly clientTelemetry: ClientTelemetry
   /** The mirror partitions that this broker leads. */

@@ -1,7 +1,10 @@
 /** Code shared by the group API handlers. Checks the calling member, and collects the results for several groups. */
 
+import { truncatedText } from '@ottla/base'
 import { type ErrorName, errorWithoutStack, ProtocolError } from '@ottla/protocol'
+import { NAME_LENGTH_MAX } from '../../clients/connection-activity.ts'
 import type { Caller } from '../../coordinator/group/group.ts'
+import type { EventSender } from '../../coordinator/runtime/events.ts'
 import type { AclOperation } from '../../security/authorizer.ts'
 import type { RequestContext } from './handler.ts'
 import { protocolErrorOf } from './reply-errors.ts'
@@ -16,14 +19,20 @@ export type GroupOutcome<Reply> = { readonly groupId: string; readonly outcome: 
 const DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 
 export function callerOf(context: RequestContext): Caller {
-  const { clientId, clientAddress, apiVersion, connectionId } = context
+  const { principal, clientId, clientAddress, apiVersion, connectionId } = context
   return {
+    principal,
     clientId,
     clientHost: `/${clientAddress}`,
     apiVersion,
     connectionId,
     mayDescribeTopic: (name) => context.authorize('describe', 'topic', name),
   }
+}
+
+/** Unlike a caller, a sender refers to nothing of its request, so a coordinator may keep it. */
+export function senderOf({ principal, clientId, clientAddress }: RequestContext): EventSender {
+  return { principal, clientId: truncatedText(clientId, NAME_LENGTH_MAX), clientHost: `/${clientAddress}` }
 }
 
 /**

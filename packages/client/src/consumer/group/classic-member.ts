@@ -17,7 +17,7 @@ import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import type { Lane } from '../../connections.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
-import { groupError, type MemberIdentity, type MembershipOptions } from './membership.ts'
+import { groupError, type LeaveOptions, type MemberIdentity, type MembershipOptions } from './membership.ts'
 import { JOIN_QUIET_MS, slowJoinMessage, WAITING_WARNING } from './predecessor.ts'
 import { SessionLease } from './session-lease.ts'
 import { WakeableSleep } from './wakeable-sleep.ts'
@@ -77,6 +77,8 @@ export class ClassicMember {
   #memberId = ''
   #generation = -1
   #needsJoin = true
+  /** Why the member joins next. Null if the coordinator has asked for the join. */
+  #reason: string | null = null
   #failures = 0
   #mayReportWait = true
   /** The monotonic time at which the last SyncGroup or Heartbeat was sent that found no rebalance in progress. */
@@ -120,8 +122,9 @@ export class ClassicMember {
     }
   }
 
-  /** Requests that the member rejoin the group. */
-  rejoin(): void {
+  /** Requests that the member rejoin the group. The coordinator reports `reason` (KIP-800). */
+  rejoin(reason?: string): void {
+    this.#reason ??= reason ?? null
     this.#needsJoin = true
     this.#rejoin.wake()
   }
@@ -130,19 +133,19 @@ export class ClassicMember {
    * Leaves the group. A static member sends no LeaveGroup, so that it gets the same partitions if it returns within its
    * session timeout.
    */
-  async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+  async leave(options: LeaveOptions): Promise<void> {
     const memberId = this.#memberId
     if (memberId === '' || this.#options.groupInstanceId !== null) return
     this.#memberId = ''
     this.#generation = -1
-    await this.remove(memberId, { signal })
+    await this.remove(memberId, options)
   }
 
   /**
    * Removes a dynamic member, such as a stale member left by this process before a crash. An unknown member is not an
    * error.
    */
-  async remove(memberId: string, { signal }: { readonly signal: AbortSignal }): Promise<void> {
+  async remove(memberId: string, { signal, reason = 'the consumer was disposed' }: LeaveOptions): Promise<void> {
     const { coordinator } = this.#options
     await coordinator.request({
       api: LeaveGroup,
@@ -150,7 +153,7 @@ export class ClassicMember {
         groupId: coordinator.key,
         ...(version < LEAVE_LIST_VERSION_MIN
           ? { memberId }
-          : { members: [{ memberId, groupInstanceId: null, reason: 'the consumer was disposed' }] }),
+          : { members: [{ memberId, groupInstanceId: null, reason }] }),
       }),
       codes: ({ errorCode }) => [errorCode],
       retryForMs: Number.POSITIVE_INFINITY,
@@ -193,6 +196,7 @@ export class ClassicMember {
       groupInstanceId,
       protocolType: this.#protocol.type,
       protocols,
+      reason: this.#reason,
     }
     const timeoutMs = rebalanceTimeoutMs + REBALANCE_MARGIN_MS
     const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
@@ -211,6 +215,7 @@ export class ClassicMember {
     if (error === 'MEMBER_ID_REQUIRED') this.rejoin()
     else if (error !== 'NONE') await this.#onError('join', error)
     else this.#generation = response.generationId
+    if (error === 'NONE' && this.#reason === request.reason) this.#reason = null
     return error === 'NONE' ? response : null
   }
 
@@ -336,7 +341,7 @@ export class ClassicMember {
     if (isThrownOut) await this.#lose()
     if (error !== 'REBALANCE_IN_PROGRESS')
       await client.ports.timers.sleep(this.#backoffMs(++this.#failures), { signal: this.#signal })
-    this.rejoin()
+    this.rejoin(isThrownOut ? `the group had removed it (${error})` : undefined)
   }
 
   async #lose(): Promise<void> {

@@ -24,6 +24,8 @@ import {
 import {
   type GroupPartition,
   groupError,
+  LEASE_ENDED,
+  type LeaveOptions,
   type MemberIdentity,
   type Membership,
   type MembershipOptions,
@@ -80,15 +82,15 @@ export class ClassicMembership implements Membership {
 
   giveUp(): void {
     void this.#lose()
-    this.#member.rejoin()
+    this.#member.rejoin(LEASE_ENDED)
   }
 
   subscribe(topics: readonly string[]): void {
     this.#topics = new SubscribedTopics(this.#options.client, { topics })
-    this.#member.rejoin()
+    this.#member.rejoin('its subscription has changed')
   }
 
-  leave(options: { readonly signal: AbortSignal }): Promise<void> {
+  leave(options: LeaveOptions): Promise<void> {
     return this.#member.leave(options)
   }
 
@@ -139,7 +141,9 @@ export class ClassicMembership implements Membership {
     this.#shared = { names, hasRacks, shape: this.#shapeOf({ names, hasRacks }) }
     const { missingTopics } = this.#options.client
     if (!this.#signal.aborted)
-      this.#newTopics = missingTopics.watch(this.#topics.missing(names), () => this.#member.rejoin())
+      this.#newTopics = missingTopics.watch(this.#topics.missing(names), () =>
+        this.#member.rejoin('a topic was created'),
+      )
     if (joined.skipAssignment) return []
     const assignor = ASSIGNORS[name as AssignorName]
     if (assignor === undefined) throw groupError('lead the group', 'INCONSISTENT_GROUP_PROTOCOL')
@@ -160,7 +164,7 @@ export class ClassicMembership implements Membership {
     this.#owned = assigned
     if (added.length > 0) await this.#options.host.assign(added)
     // The member rejoins to trigger another rebalance, in which the revoked partitions go to other members.
-    if (gone.length > 0) this.#member.rejoin()
+    if (gone.length > 0) this.#member.rejoin('it has revoked partitions for other members')
   }
 
   async #revoke(partitions: readonly GroupPartition[]): Promise<void> {
@@ -176,8 +180,10 @@ export class ClassicMembership implements Membership {
     this.#options.client.metadata.refreshIfOld()
     const shared = this.#shared
     await this.#check(shared === null ? {} : { also: shared.names })
-    if (this.#topics.names.join('\n') !== this.#joinedNames.join('\n')) return this.#member.rejoin()
-    if (shared !== null && this.#shapeOf(shared) !== shared.shape) this.#member.rejoin()
+    if (this.#topics.names.join('\n') !== this.#joinedNames.join('\n'))
+      return this.#member.rejoin('its pattern matches other topics')
+    if (shared !== null && this.#shapeOf(shared) !== shared.shape)
+      this.#member.rejoin('the partitions or racks of a topic have changed')
   }
 
   /**

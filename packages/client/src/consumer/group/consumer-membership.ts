@@ -22,6 +22,8 @@ import { backoffMs, isRetriable } from '../../retry.ts'
 import {
   type GroupPartition,
   groupError,
+  LEASE_ENDED,
+  type LeaveOptions,
   type MemberIdentity,
   type Membership,
   type MembershipOptions,
@@ -71,6 +73,8 @@ export class ConsumerMembership implements Membership {
   #hasOwned = false
   #losses = 0
   #failures = 0
+  /** Why the member joins again. */
+  #reason: string | null = null
 
   constructor(options: MembershipOptions & { readonly serverAssignor: string | null }) {
     this.#options = options
@@ -106,6 +110,7 @@ export class ConsumerMembership implements Membership {
   }
 
   giveUp(): void {
+    this.#reason = LEASE_ENDED
     void this.#lose()
     this.#due.wake()
   }
@@ -117,16 +122,16 @@ export class ConsumerMembership implements Membership {
     this.#due.wake()
   }
 
-  async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+  async leave(options: LeaveOptions): Promise<void> {
     this.#epoch = this.#options.groupInstanceId === null ? LEAVE_GROUP_MEMBER_EPOCH : LEAVE_GROUP_STATIC_MEMBER_EPOCH
-    await this.#sendLeave(this.#epoch, signal)
+    await this.#sendLeave(this.#epoch, options)
   }
 
-  async #sendLeave(memberEpoch: number, signal: AbortSignal): Promise<HeartbeatResponse> {
+  async #sendLeave(memberEpoch: number, { signal, reason }: LeaveOptions): Promise<HeartbeatResponse> {
     const { coordinator, groupInstanceId: instanceId } = this.#options
     return await coordinator.request({
       api: ConsumerGroupHeartbeat,
-      request: { groupId: coordinator.key, memberId: this.#memberId, memberEpoch, instanceId },
+      request: { groupId: coordinator.key, memberId: this.#memberId, memberEpoch, instanceId, reason: reason ?? null },
       codes: ({ errorCode }) => [errorCode],
       retryForMs: Number.POSITIVE_INFINITY,
       signal,
@@ -207,6 +212,7 @@ export class ConsumerMembership implements Membership {
       memberEpoch: this.#epoch,
       instanceId,
       wantsSessionTimeout: true,
+      reason: this.#epoch === JOIN_GROUP_MEMBER_EPOCH ? this.#reason : null,
       topicPartitions: sentOwned === null ? null : byId(sentOwned),
       ...(isAll ? { rebalanceTimeoutMs, serverAssignor, rackId } : {}),
       ...(isAll && !isPattern ? { subscribedTopicNames: subscription.topics } : {}),
@@ -289,6 +295,7 @@ export class ConsumerMembership implements Membership {
       // The group was deleted, or its latest state was lost. The next join recreates the group.
       (error === 'GROUP_ID_NOT_FOUND' && isMember)
     if (isFenced) {
+      this.#reason = `the group had removed it (${error})`
       await this.#lose()
       return this.#onFailure()
     }
@@ -302,7 +309,7 @@ export class ConsumerMembership implements Membership {
    * different member id.
    */
   async #releaseInstance(): Promise<boolean> {
-    const { errorCode } = await this.#sendLeave(LEAVE_GROUP_STATIC_MEMBER_EPOCH, this.#signal)
+    const { errorCode } = await this.#sendLeave(LEAVE_GROUP_STATIC_MEMBER_EPOCH, { signal: this.#signal })
     // UNKNOWN_MEMBER_ID means that the holder's session has expired meanwhile, so the instance id is also free.
     return ['NONE', 'UNKNOWN_MEMBER_ID'].includes(errorName(errorCode))
   }

@@ -469,7 +469,7 @@ export class GroupMember implements CallHost {
     this.partitions.lose(rest)
     await this.#bounded(async () => await this.#running)
     // If the request fails, the group removes the member when its session expires.
-    await this.#bounded(async (signal) => await this.#membership.leave({ signal }))
+    await this.#bounded(async (signal) => await this.#membership.leave({ signal, reason: leaveReason(error) }))
     this.deliveries.callers.disable()
     this.#client.parts.delete(this)
     this.#client.connections.closeLane(this.#lane)
@@ -578,4 +578,12 @@ class RebalanceCallbacks {
     })
     await this.#last
   }
+}
+
+/** Omits the error's message, which may quote a record, because whoever may describe the group sees the reason. */
+function leaveReason(error: Error): string {
+  if (error instanceof DisposedError) return 'the consumer was closed'
+  return error instanceof ProcessingTimeoutError
+    ? 'the processing timeout has expired'
+    : `the consumer has failed: ${error.name}`
 }

@@ -71,8 +71,17 @@ export interface Membership {
    * Called after `run` has ended. Notifies the group that the member is leaving, so that the group need not wait for
    * the session timeout.
    */
-  leave(options: { readonly signal: AbortSignal }): Promise<void>
+  leave(options: LeaveOptions): Promise<void>
 }
+
+export interface LeaveOptions {
+  readonly signal: AbortSignal
+  /** For the broker's log and `ottla group describe` (KIP-800). */
+  readonly reason?: string
+}
+
+/** Why a member joins again after `giveUp`. */
+export const LEASE_ENDED = 'its session may have expired while it processed records'
 
 /** Troubleshooting hints for the errors that are fatal to a group member. */
 const ADVICE: Partial<Record<ErrorName, string>> = {

@@ -7,7 +7,7 @@ import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
 import { GroupConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { ClusterMemory } from '@ottla/insight/cluster'
-import type { Group, GroupSummary, GroupsBehind, LagHistory, OffsetPlan, TopicGroup } from '../../api.ts'
+import type { EventList, Group, GroupSummary, GroupsBehind, LagHistory, OffsetPlan, TopicGroup } from '../../api.ts'
 import { TestConsole } from '../../testing/console-fixture.ts'
 
 const HOUR_MS = 3_600_000
@@ -100,6 +100,14 @@ test('returns the lag history of a group that has not been queried before', asyn
   const { timesMs, partitions } = await console.get<LagHistory>('/groups/billing/lag?minutes=5')
   assert.equal(timesMs.length, 6)
   assert.deepEqual(partitions[0]!.lag, [null, null, null, null, null, 3])
+})
+
+test('lists the events of a group', async () => {
+  await using opened = await open()
+  for (const offset of [2, 1]) await alterGroupOffsets(opened.client, 'billing', { offsets: [at(0, offset)] })
+  const { events, completeSinceMs } = await opened.console.get<EventList>('/groups/billing/events')
+  const moves = events.map(({ cause, partitions: [first] }) => `${cause} ${first?.fromOffset} ${first?.toOffset}`)
+  assert.deepEqual([moves, typeof completeSinceMs], [['offsets-reset 2 1'], 'number'])
 })
 
 test('an offset reset requires a preview and an empty group', async () => {

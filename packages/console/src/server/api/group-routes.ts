@@ -1,7 +1,9 @@
 /** The routes for consumer groups: list, members and lag, deletion, and offset resets. */
+
 import type { Client } from '@ottla/client'
 import { deleteGroups, describeGroups } from '@ottla/client/admin'
 import { countJobs, groupSettings, moveDeadJobs } from '@ottla/client/queue'
+import { listEvents } from '@ottla/insight/clients'
 import { describe, GROUP_MS_MAX, groupStats, lagHistory, STATS_GROUPS_MAX, summaries } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
 import { failureOf } from '../change-results.ts'
@@ -64,6 +66,13 @@ export const GROUP_ROUTES: readonly Route[] = [
       const minutes = wholeOf(query.get('minutes') ?? String(MINUTES_MAX), 'The number of minutes')
       return await lagHistory(context, part('name'), Math.min(MINUTES_MAX, Math.max(1, minutes)))
     },
+  },
+  {
+    method: 'GET',
+    path: '/groups/{name}/events',
+    summary: 'List why a group has recently rebalanced, repeated or skipped records. The group need not exist any more',
+    gives: 'EventList',
+    handle: async ({ part }, { client }) => await listEvents(client, part('name')),
   },
   {
     method: 'GET',

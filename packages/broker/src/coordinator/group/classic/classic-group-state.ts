@@ -41,6 +41,8 @@ export class ClassicGroupState {
   members = new Members()
   /** The topics that the members of the generation subscribe to, or null if unknown. */
   knownTopics: ReadonlySet<string> | null = null
+  /** The hash of `knownTopics` when the generation began, or null after a failover. */
+  topicsHash: bigint | null = null
   /** Whether a new member has joined during the current initial rebalance delay. */
   newMemberAdded = false
   /**

@@ -3,8 +3,10 @@
  * previous incarnation, which is fenced. If the group is stable and its assignment is still valid, there is no
  * rebalance; only the new id is written.
  */
+
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
+import { joinEvent } from './classic-events.ts'
 import { groupMetadataRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, type MemberSettings, newMember, selectProtocol } from './classic-members.ts'
@@ -17,7 +19,7 @@ import {
   rejectWaitingSync,
 } from './classic-replies.ts'
 import { type ClassicContext, stopMemberTimer } from './classic-step.ts'
-import { haveSameTopics, isAllAssigned } from './classic-subscriptions.ts'
+import { haveSameTopics, unassignedTopics } from './classic-subscriptions.ts'
 import { rebalance, startSession } from './rebalance.ts'
 
 /** The first version in which the response can instruct the leader to keep the current assignment (KIP-814). */
@@ -34,8 +36,11 @@ interface StaticRejoin {
 export function replaceStaticMember(context: ClassicContext, call: JoinCall, returning: StaticRejoin): void {
   const { group } = context
   const { member, memberId, terms } = returning
-  // As in Kafka, the member keeps the client id and host of its first join.
-  const successor = newMember({ ...member, memberId }, { terms, assignment: member.assignment })
+  // Kafka keeps the client id and host of the first join, and so describes a process that has ended.
+  const { clientId, clientHost } = call.caller
+  const successor = newMember({ ...member, memberId, clientId, clientHost }, { terms, assignment: member.assignment })
+  const instanceId = member.groupInstanceId
+  context.step.report({ ...joinEvent('member-replaced', successor, call), other: member, instanceId })
   stopMemberTimer(context, member.memberId)
   startSession(context, successor)
   // Replacing a member in place writes a record that has a leader. A pending rebalance is stored as a record without a
@@ -56,7 +61,7 @@ export function replaceStaticMember(context: ClassicContext, call: JoinCall, ret
  * it detects only additions made after its restart.
  */
 function keepsAssignment({ group }: ClassicContext, member: ClassicMember, successor: ClassicMember): boolean {
-  const hasSeenAll = group.leaderId !== member.memberId || isAllAssigned(group)
+  const hasSeenAll = group.leaderId !== member.memberId || unassignedTopics(group).length === 0
   return keepsProtocol(group, member, successor) && haveSameTopics(group, member, successor) && hasSeenAll
 }
 

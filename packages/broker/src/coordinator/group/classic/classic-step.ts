@@ -3,8 +3,10 @@
  * calls the event's handler, which changes the group and adds responses, timers and at most one record to
  * `context.step`.
  */
+
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
+import type { CoordinatorEvent } from '../../runtime/events.ts'
 import {
   type CoordinatorRecord,
   type PendingResponse,
@@ -44,17 +46,22 @@ interface Write {
 }
 
 /**
- * Collects the responses, timers and record of a step. If a timer is started or stopped several times, the last call
+ * Collects the responses, timers, events and record of a step. If a timer is started or stopped several times, the last call
  * takes precedence.
  */
 class StepBuilder {
   readonly #responses: PendingResponse[] = []
   readonly #timers = new Map<string, TimerStart>()
   readonly #cancelled = new Set<string>()
+  readonly #events: CoordinatorEvent[] = []
   #write: Write | null = null
 
   respond<Reply>(ticket: Ticket<Reply>, reply: Reply): void {
     this.#responses.push(respond(ticket, reply))
+  }
+
+  report(event: CoordinatorEvent): void {
+    this.#events.push(event)
   }
 
   start(timer: TimerStart): void {
@@ -80,6 +87,7 @@ class StepBuilder {
       responses: this.#responses,
       timers: [...this.#timers.values()],
       cancelled: [...this.#cancelled],
+      events: this.#events,
       requiredHighWatermark: hasNoWaiters ? null : group.environment.requiredHighWatermark(group.groupId),
     })
     if (this.#write === null) return effects

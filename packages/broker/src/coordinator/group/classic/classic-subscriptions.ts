@@ -4,6 +4,7 @@ import type { Uuid } from '@ottla/metadata'
 import { ConsumerProtocolSubscription, DecodeError, Reader } from '@ottla/protocol'
 import { addTo, has } from '../assignors/topic-partitions.ts'
 import { readAssignment } from '../consumer/consumer-protocol.ts'
+import { metadataHashOf } from '../consumer/metadata-hash.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, metadataFor } from './classic-members.ts'
 
@@ -33,28 +34,33 @@ export function haveSameTopics(
   return !ours || !theirs || new Set(ours).symmetricDifference(new Set(theirs)).size === 0
 }
 
+export function topicsHashOf({ knownTopics, environment }: ClassicGroupState): bigint {
+  return metadataHashOf(knownTopics ?? [], environment.image())
+}
+
 /**
- * Whether every partition of the group's topics is assigned to a member. Returns true if the topics or an assignment
- * are unknown.
+ * Returns the group's topics that have a partition without a member. Returns none if the topics or an assignment are
+ * unknown.
  */
-export function isAllAssigned({ knownTopics, members, environment }: ClassicGroupState): boolean {
+export function unassignedTopics({ knownTopics, members, environment }: ClassicGroupState): string[] {
   const image = environment.image()
   const taken = new Map<Uuid, Set<number>>()
   for (const { assignment } of members.all()) {
     const read = readAssignment(assignment, image)
-    if (read === null) return true
+    if (read === null) return []
     for (const [topicId, partitions] of read.assigned) for (const index of partitions) addTo(taken, topicId, index)
   }
-  return Array.from(knownTopics ?? [], (name) => image.topicsByName.get(name)).every(
-    (topic) => topic === undefined || topic.partitions.every(({ index }) => has(taken, topic.id, index)),
-  )
+  return [...(knownTopics ?? [])].filter((name) => {
+    const topic = image.topicsByName.get(name)
+    return topic?.partitions.some(({ index }) => !has(taken, topic.id, index))
+  })
 }
 
 /**
  * Every version of the subscription begins with the fields of version 0, which include the topics, so the rest is not
  * parsed.
  */
-function topicsIn(metadata: Buffer | null): readonly string[] | null {
+export function topicsIn(metadata: Buffer | null): readonly string[] | null {
   if (metadata === null) return null
   try {
     const reader = new Reader(metadata)

@@ -4,24 +4,27 @@
  * member that rejoins without changes receives the current generation. Static members that rejoin without their member
  * id are handled in `classic-static-members.ts`.
  */
+
 import type { ErrorName } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
+import { joinEvent, rejoinEvent } from './classic-events.ts'
 import { newGroupRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, type MemberSettings, newMember, protocolsOf, sameProtocols } from './classic-members.ts'
 import { type JoinCall, joinRejection, joinReply } from './classic-replies.ts'
 import { replaceStaticMember } from './classic-static-members.ts'
 import { buildStep, type ClassicContext, stopMemberTimer } from './classic-step.ts'
-import { endJoinPhaseIfComplete, expiryTimer, rebalance, startSession, unusedIdTimer } from './rebalance.ts'
+import {
+  endJoinPhaseIfComplete,
+  expiryTimer,
+  NEW_MEMBER_JOIN_TIMEOUT_MS,
+  rebalance,
+  startSession,
+  unusedIdTimer,
+} from './rebalance.ts'
 
 const JOIN_VERSION_WITH_REBALANCE_TIMEOUT = 1
 const JOIN_VERSION_THAT_REQUIRES_MEMBER_ID = 4
-
-/**
- * A new member that is waiting for its first JoinGroup response has no generation yet and cannot send heartbeats, so
- * this timeout replaces its session timeout. The timeout removes clients that have disappeared; a live client rejoins.
- */
-const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
 /**
  * The maximum number of member ids that were issued but not used yet. Only clients that never rejoin can reach this
@@ -150,6 +153,7 @@ function addMember(context: ClassicContext, call: JoinCall, memberId: string): v
   const member = newMember(identity, { terms: termsOf(call), isNew: true })
   if (group.isInFirstJoinPhase) group.newMemberAdded = true
   group.add(member, protocolType)
+  context.step.report(joinEvent('member-joined', member, call))
   group.members.beginWait(member, waitingOf(call))
   context.step.start(expiryTimer(group, memberId, NEW_MEMBER_JOIN_TIMEOUT_MS))
   rebalance(context)
@@ -160,7 +164,8 @@ function rejoinMember(
   call: JoinCall,
   { member, terms }: { member: ClassicMember; terms: MemberSettings },
 ): void {
-  const { members } = context.group
+  const { members, phase } = context.group
+  if (phase !== 'PreparingRebalance') context.step.report(rejoinEvent(context.group, { member, terms }, call))
   members.updateSettings(member, terms)
   const before = members.beginWait(member, waitingOf(call))
   // A retried JoinGroup supersedes the member's pending request, whose connection may already be closed.

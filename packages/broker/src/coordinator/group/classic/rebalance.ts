@@ -7,18 +7,26 @@
  * rebalance timeout of the members. Dynamic members that have not joined are then removed. Static members remain until
  * their session expires (KIP-345), or until the SyncGroup timeout expires.
  */
+
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
 import type { TimerStart } from '../../runtime/state-machine.ts'
+import { timeoutEvent } from './classic-events.ts'
 import { emptyGroupRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, mayOmitHeartbeats, NO_BYTES, selectProtocol } from './classic-members.ts'
 import { joinReply, rejectWaitingJoin, rejectWaitingSync } from './classic-replies.ts'
 import { type ClassicContext, memberTimer, startGroupTimer, stopGroupTimer, stopMemberTimer } from './classic-step.ts'
-import { subscribedTopicsOf } from './classic-subscriptions.ts'
+import { subscribedTopicsOf, topicsHashOf } from './classic-subscriptions.ts'
 
 /** How long a join phase waits for a pending member id. A client normally rejoins as soon as it receives its id. */
 const NEW_ID_AWAITED_MS = 5_000
+
+/**
+ * A new member that is waiting for its first JoinGroup response has no generation yet and cannot send heartbeats, so
+ * this timeout replaces its session timeout. The timeout removes clients that have disappeared; a live client rejoins.
+ */
+export const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
 /**
  * Starts a rebalance. Must be called when the members or their protocols differ from those of the current generation.
@@ -96,8 +104,9 @@ function endJoinPhase(context: ClassicContext): void {
   const { group } = context
   assert(group.phase === 'PreparingRebalance', 'The group must be in PreparingRebalance when its join phase ends')
   stopGroupTimer(context, 'join')
+  const timeout = { cause: 'rebalance-timed-out', timeoutMs: group.members.rebalanceTimeoutMs() } as const
   for (const member of [...group.members.all()]) {
-    if (member.waitingJoin === null && member.groupInstanceId === null) removeMember(context, member)
+    if (member.waitingJoin === null && member.groupInstanceId === null) removeLate(context, member, timeout)
   }
   // Only static members are left, and none of them has joined. They may join until their sessions expire.
   if (group.members.count > 0 && !electJoinedLeader(group)) return waitForMembers(context)
@@ -127,6 +136,7 @@ function beginGeneration(context: ClassicContext): void {
   group.isRebalanceDue = false
   group.protocol = choices.length === 0 ? null : selectProtocol(choices)
   group.knownTopics = subscribedTopicsOf(group)
+  group.topicsHash = topicsHashOf(group)
   group.members.awaitedSyncs.clear()
   group.moveTo(choices.length === 0 ? 'Empty' : 'CompletingRebalance', nowMs)
   if (choices.length > 0) return announceGeneration(context)
@@ -157,8 +167,14 @@ function removeUnsynced(context: ClassicContext, generation: number): void {
   if (generation !== group.generation) return
   if (group.phase !== 'CompletingRebalance' && group.phase !== 'Stable') return
   if (group.members.awaitedSyncs.size === 0) return
-  for (const memberId of [...group.members.awaitedSyncs]) removeMember(context, group.members.get(memberId)!)
+  const timeout = { cause: 'sync-timed-out', timeoutMs: group.members.rebalanceTimeoutMs() } as const
+  for (const memberId of [...group.members.awaitedSyncs]) removeLate(context, group.members.get(memberId)!, timeout)
   beginJoinPhase(context)
+}
+
+function removeLate(context: ClassicContext, member: ClassicMember, timeout: Parameters<typeof timeoutEvent>[2]): void {
+  context.step.report(timeoutEvent(context.group, member, timeout))
+  removeMember(context, member)
 }
 
 /** Removes a member. Its pending requests, which may be on another connection, fail with UNKNOWN_MEMBER_ID. */
@@ -199,12 +215,18 @@ function expire(context: ClassicContext, memberId: string): void {
   const { members } = context.group
   const member = members.get(memberId)
   if (member !== undefined && mayOmitHeartbeats(member)) return
-  if (member !== undefined) removeMember(context, member)
+  if (member !== undefined) removeLate(context, member, missedDeadline(member))
   else if (!members.forget(memberId)) return
   if (context.group.phase === 'PreparingRebalance') {
     // If all remaining members have joined, end the join phase, even during the initial rebalance delay.
     if (members.allJoined()) endJoinPhase(context)
   } else if (member !== undefined) beginJoinPhase(context)
+}
+
+/** A new member sends no heartbeats, so it has waited in vain for the end of the join phase. */
+function missedDeadline({ isNew, terms }: ClassicMember): Parameters<typeof timeoutEvent>[2] {
+  if (isNew) return { cause: 'sync-timed-out', timeoutMs: NEW_MEMBER_JOIN_TIMEOUT_MS }
+  return { cause: 'session-expired', timeoutMs: terms.sessionTimeoutMs }
 }
 
 /** Fails all pending SyncGroup requests. The members stay in the group and must resume heartbeats. */

@@ -6,6 +6,7 @@
  */
 
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
+import type { CoordinatorEvent } from '../../runtime/events.ts'
 import { respond, type Step, step, type TimerStart, together } from '../../runtime/state-machine.ts'
 import { has } from '../assignors/topic-partitions.ts'
 import { NO_BYTES, protocolsOf } from '../classic/classic-members.ts'
@@ -21,7 +22,8 @@ import { CONSUMER_PROTOCOL_TYPE } from '../classic/classic-subscriptions.ts'
 import { leaveEach } from '../classic/leave-group.ts'
 import { allTimerKeys, memberTimer, timerKey } from '../heartbeat-group.ts'
 import { checkCapacity, isReturning, knownMember, knownStaticMember } from '../member-checks.ts'
-import { type GroupContext, sessionTimer } from './consumer-group-context.ts'
+import { leaveEvent } from '../member-events.ts'
+import { type GroupContext, heldBy, sessionTimer } from './consumer-group-context.ts'
 import { GroupDraft } from './consumer-group-draft.ts'
 import { type Member, newMember, subscriptionOf } from './consumer-member.ts'
 import { type ClassicSubscription, readSubscription, writeAssignment } from './consumer-protocol.ts'
@@ -63,9 +65,9 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   const draft = new GroupDraft(context.state)
   const before = memberOf(context, draft, call, memberId)
   const updated = withMetadata(before, call, subscription)
-  const update = { before, updated, owned: subscription.owned, isUpToDate: true, caller }
-  const { member, work } = updateMember(context, draft, update, nowMs)
-  const joined = step({ records: draft.records, work, ...joinResponse(context, call, member) })
+  const update = { before, updated, owned: subscription.owned, isUpToDate: true, caller, reason: request.reason }
+  const { member, work, events } = updateMember(context, draft, update, nowMs)
+  const joined = step({ records: draft.records, work, events, ...joinResponse(context, call, member) })
   // Check whether this member has replaced the last member that used the consumer protocol.
   const isLast = before.classic === null && draft.members().every(({ classic }) => classic !== null)
   return isLast ? together([joined, downgradeSoon(context)]) : joined
@@ -178,15 +180,18 @@ export function classicHeartbeat(context: GroupContext, { request, ticket }: Hea
 /** Handles LeaveGroup. All members in the request are removed with a single epoch bump. */
 export function classicLeave(context: GroupContext, call: LeaveCall, nowMs: number): Step {
   const leaving = new Set<Member>()
-  const reply = leaveEach(call, ({ memberId, groupInstanceId }) => {
+  const events: CoordinatorEvent[] = []
+  const reply = leaveEach(call, ({ memberId, groupInstanceId, reason }) => {
     const member = caught(() => leaver(context, memberId, groupInstanceId))
     if (typeof member === 'string') return member
     if (leaving.has(member)) return 'UNKNOWN_MEMBER_ID'
     leaving.add(member)
+    const origin = { groupId: context.groupId, caller: call.caller, reason, isByInstanceId: memberId === '' }
+    events.push(leaveEvent(member, { ...origin, partitions: heldBy(context, member) }))
     return 'NONE'
   })
   const gone = leaving.size === 0 ? step() : removeMembers(context, [...leaving], nowMs)
-  return { ...gone, responses: [respond(call.ticket, reply)] }
+  return { ...gone, events, responses: [respond(call.ticket, reply)] }
 }
 
 type SyncOutcome = { readonly error: ErrorName; readonly timers: readonly TimerStart[] } | { readonly member: Member }

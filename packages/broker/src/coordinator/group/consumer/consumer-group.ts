@@ -5,6 +5,8 @@
  * `classic-requests.ts` handles members that use the classic protocol.
  */
 
+import type { TopicChange } from '@ottla/metadata'
+import type { EventPartition } from '../../runtime/events.ts'
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
 import type { ClassicGroup } from '../classic/classic-group.ts'
 import type { HeartbeatCall, JoinCall, LeaveCall, SyncCall } from '../classic/classic-replies.ts'
@@ -13,10 +15,10 @@ import type { GroupRecord } from '../group-records.ts'
 import { HeartbeatGroup, type HeartbeatGroupParts, rebalanceTimer } from '../heartbeat-group.ts'
 import { MemberConnections, withErrorResponse } from '../member-checks.ts'
 import { checkCommit, fetchError } from '../offset-validation.ts'
-import type { TopicWatcher } from '../topic-watch.ts'
+import { noteChange, type TopicWatcher } from '../topic-watch.ts'
 import { assignmentEpoch } from './assignment-epochs.ts'
 import { classicHeartbeat, classicJoin, classicLeave, classicSync } from './classic-requests.ts'
-import { type GroupContext, sessionTimer } from './consumer-group-context.ts'
+import { type GroupContext, heldBy, sessionTimer } from './consumer-group-context.ts'
 import { groupTombstones } from './consumer-group-draft.ts'
 import { GroupState } from './consumer-group-state.ts'
 import { type ConsumerHeartbeatCall, heartbeat } from './consumer-heartbeat.ts'
@@ -50,6 +52,7 @@ export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, Topi
       state: this.#emptyState(parts),
       soft: {
         areTopicsStale: false,
+        changedTopics: new Set(),
         isResolving: false,
         joinsAwaited: new Set(),
         connections: new MemberConnections(),
@@ -150,6 +153,7 @@ export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, Topi
     this.#epochSinceMs = timestampMs
     // Clear the stale flag, because the new epoch is based on the current topic metadata.
     this.#context.soft.areTopicsStale = false
+    this.#context.soft.changedTopics.clear()
   }
 
   tombstones(): CoordinatorRecord[] {
@@ -169,7 +173,8 @@ export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, Topi
     this.#state.verify()
   }
 
-  topicsChanged(): void {
+  topicsChanged(change: TopicChange): void {
+    noteChange(this.#context.soft.changedTopics, change)
     this.#context.soft.areTopicsStale = true
   }
 
@@ -179,6 +184,10 @@ export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, Topi
 
   protected remove(member: Member, nowMs: number): Step {
     return removeMembers(this.#context, [member], nowMs)
+  }
+
+  protected heldBy(member: Member): EventPartition[] {
+    return heldBy(this.#context, member)
   }
 
   #emptyState({ groupId, watch }: ConsumerGroupParts): GroupState {

@@ -55,8 +55,8 @@ export function heartbeat(
   // The member may have switched from the classic protocol, so stop waiting for its JoinGroup.
   context.soft.joinsAwaited.delete(before.memberId)
   const isUpToDate = !isStale && (request.memberEpoch === 0 || request.memberEpoch === before.epoch)
-  const update = { before, updated, owned, isUpToDate, caller }
-  const { member, timers, cancelled, work } = updateMember(context, draft, update, nowMs)
+  const update = { before, updated, owned, isUpToDate, caller, reason: request.reason }
+  const { member, timers, cancelled, work, events } = updateMember(context, draft, update, nowMs)
   const sendsAssignment = isFullRequest(request) || !isUpToDate || !areSame(member.assigned, before.assigned)
   const reply: ConsumerHeartbeatReply = {
     errorCode: errorCode('NONE'),
@@ -74,6 +74,7 @@ export function heartbeat(
     records: draft.records,
     responses,
     work,
+    events,
     timers: [sessionTimer(context, member), ...timers],
     rejected: rejectAndStartTimers({ responses }, isKnown ? [sessionTimer(context, before)] : []),
     cancelled: [...obsoleteTimers(context, before, request), ...cancelled],

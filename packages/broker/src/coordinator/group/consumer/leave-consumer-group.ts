@@ -5,7 +5,8 @@ import { respond, type Step, step } from '../../runtime/state-machine.ts'
 import { NO_PARTITIONS } from '../assignors/topic-partitions.ts'
 import { allTimerKeys } from '../heartbeat-group.ts'
 import { knownMember, knownStaticMember } from '../member-checks.ts'
-import type { GroupContext } from './consumer-group-context.ts'
+import { leaveEvent } from '../member-events.ts'
+import { type GroupContext, heldBy } from './consumer-group-context.ts'
 import { GroupDraft } from './consumer-group-draft.ts'
 import type { ConsumerHeartbeatCall, ConsumerHeartbeatReply } from './consumer-heartbeat.ts'
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, type Member } from './consumer-member.ts'
@@ -15,17 +16,18 @@ import { metadataHashOf } from './metadata-hash.ts'
 /** Handles a heartbeat with which a member leaves the group. Throws ProtocolError if the request is rejected. */
 export function leaveByHeartbeat(
   context: GroupContext,
-  { request, ticket }: ConsumerHeartbeatCall,
+  { request, caller, ticket }: ConsumerHeartbeatCall,
   nowMs: number,
 ): Step {
-  const { memberId, memberEpoch, instanceId } = request
+  const { groupId, memberId, memberEpoch, instanceId, reason } = request
   const member = instanceId === null ? knownMember(context, memberId) : knownStaticMember(context, instanceId, memberId)
   const gone =
     memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH
       ? leaveStaticMember(context, member)
       : removeMembers(context, [member], nowMs)
   const reply: ConsumerHeartbeatReply = { errorCode: errorCode('NONE'), memberId, memberEpoch, heartbeatIntervalMs: 0 }
-  return { ...gone, responses: [...gone.responses, respond(ticket, reply)] }
+  const events = [leaveEvent(member, { groupId, caller, reason, partitions: heldBy(context, member) })]
+  return { ...gone, events, responses: [...gone.responses, respond(ticket, reply)] }
 }
 
 /**

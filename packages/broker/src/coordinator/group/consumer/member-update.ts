@@ -4,10 +4,12 @@
  * moves the member one step towards its target. All changes go into one draft, so one heartbeat is enough.
  */
 
+import type { CoordinatorEvent } from '../../runtime/events.ts'
 import type { BackgroundWork, TimerStart } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { Caller } from '../group.ts'
 import { rebalanceTimer, timerKey } from '../heartbeat-group.ts'
+import { updateEvents } from '../member-events.ts'
 import type { GroupContext } from './consumer-group-context.ts'
 import type { GroupDraft } from './consumer-group-draft.ts'
 import { areSameNames, isSameAssignment, isSameMetadata, type Member } from './consumer-member.ts'
@@ -30,6 +32,7 @@ export interface MemberUpdate {
    */
   readonly isUpToDate: boolean
   readonly caller: Caller
+  readonly reason: string | null
 }
 
 export interface UpdatedMember {
@@ -37,6 +40,7 @@ export interface UpdatedMember {
   readonly timers: readonly TimerStart[]
   readonly cancelled: readonly string[]
   readonly work: readonly BackgroundWork[]
+  readonly events: readonly CoordinatorEvent[]
 }
 
 export function updateMember(
@@ -48,13 +52,45 @@ export function updateMember(
   const haveNamesChanged = writeMetadata(draft, update)
   const regex = updateRegex(context, draft, update)
   // For an unresolved regular expression, the epoch is bumped when the expression is resolved.
-  bumpIfChanged(context, draft, haveNamesChanged || regex === 'resolved' || hasAssignorChanged(context, draft, update))
+  const hasChanged = haveNamesChanged || regex === 'resolved' || hasAssignorChanged(context, draft, update)
+  bumpIfChanged(context, draft, hasChanged)
   if (draft.groupEpoch > draft.assignmentEpoch) {
     updateTarget(draft, context.environment.image(), context.settings().consumerAssignors)
   }
-  const member = reconcileMember(context, draft, update, haveNamesChanged || regex !== 'same')
+  const hasSubscriptionChanged = haveNamesChanged || regex !== 'same'
+  const member = reconcileMember(context, draft, update, hasSubscriptionChanged)
   const work = refreshRegexes(context, draft, update.caller, nowMs)
-  return { member, work, ...rebalanceDeadline(context, update.updated, member) }
+  const events =
+    draft.records.length === 0 && update.reason === null
+      ? []
+      : eventsOf(context, draft, { update, hasSubscriptionChanged, hasChanged })
+  return { member, work, events, ...rebalanceDeadline(context, update.updated, member) }
+}
+
+function eventsOf(
+  { groupId, state, soft }: GroupContext,
+  draft: GroupDraft,
+  {
+    update,
+    hasSubscriptionChanged,
+    hasChanged,
+  }: { update: MemberUpdate; hasSubscriptionChanged: boolean; hasChanged: boolean },
+): CoordinatorEvent[] {
+  const { before, updated, caller, reason } = update
+  const { instanceId, memberId, rebalanceTimeoutMs: timeoutMs } = updated
+  const known = (instanceId === null ? undefined : state.staticMember(instanceId)) ?? state.members.get(memberId)
+  return updateEvents(updated, {
+    groupId,
+    caller,
+    reason,
+    instanceId,
+    timeoutMs,
+    before: known,
+    isReplaced: known !== undefined && draft.isRemoved(known.memberId),
+    subscriptions: hasSubscriptionChanged ? [before.subscription.names, updated.subscription.names] : null,
+    isEpochRaised: draft.groupEpoch > state.groupEpoch,
+    changedTopics: hasChanged ? null : soft.changedTopics,
+  })
 }
 
 /** Writes the member's metadata, and returns whether its subscribed topic names have changed. */

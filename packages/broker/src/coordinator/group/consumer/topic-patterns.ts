@@ -9,6 +9,7 @@ import type { MetadataImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { type BackgroundWork, type Step, step } from '../../runtime/state-machine.ts'
 import type { Caller } from '../group.ts'
+import { topicsEvent } from '../member-events.ts'
 import type { GroupContext } from './consumer-group-context.ts'
 import { GroupDraft } from './consumer-group-draft.ts'
 import type { GroupState, ResolvedRegex } from './consumer-group-state.ts'
@@ -72,22 +73,25 @@ function isDue({ watch, settings }: GroupContext, all: readonly (ResolvedRegex |
 }
 
 function regexesResolved(
-  { state, environment }: GroupContext,
+  { groupId, state, environment, soft }: GroupContext,
   { matches, image }: { matches: Matches; image: MetadataImage },
   nowMs: number,
 ): Step {
   const draft = new GroupDraft(state)
+  const changed = new Set(soft.changedTopics)
   let hasChanged = false
   for (const [regex, topics] of matches) {
     // Skip a regular expression whose last subscriber left while it was being resolved.
     if (state.regexes.count(regex) === 0) continue
     hasChanged ||= needsNewTarget(state, regex, topics)
+    for (const topic of state.resolved.get(regex)?.topics.symmetricDifference(topics) ?? []) changed.add(topic)
     draft.putRegex(regex, { topics, version: image.revision, timestampMs: nowMs })
   }
   if (draft.records.length === 0) return step()
   const hash = metadataHashOf(draft.topicNames(), environment.image())
   if (hasChanged || hash !== state.metadataHash) draft.bumpGroupEpoch(hash)
-  return step({ records: draft.records })
+  // The first resolution of an expression belongs to the rebalance of the member that has brought it.
+  return step({ records: draft.records, events: changed.size > 0 ? [topicsEvent(groupId, changed)] : [] })
 }
 
 function needsNewTarget(state: GroupState, regex: string, topics: ReadonlySet<string>): boolean {

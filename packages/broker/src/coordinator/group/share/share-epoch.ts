@@ -40,6 +40,8 @@ export class NextEpoch {
   readonly responses: PendingResponse[] = []
   /** Whether some partitions are not assigned yet because their state is not initialized. */
   readonly isWaiting: boolean
+  /** Whether the topics differ from those of the last epoch. */
+  readonly hasOtherTopics: boolean = false
   readonly #targets = new Map<string, TopicPartitions>()
   readonly #context: ShareContext
   #assignmentEpoch: number
@@ -58,7 +60,8 @@ export class NextEpoch {
     const names = new Set(members.values().flatMap(({ topicNames }) => topicNames))
     const missing = soft.change === null ? missingStates(state, names, image) : new Map<Uuid, Set<number>>()
     const hash = metadataHashOf(names, image)
-    const hasChanged = haveTopicsChanged || missing.size > 0 || hash !== state.metadataHash
+    this.hasOtherTopics = hash !== state.metadataHash
+    const hasChanged = haveTopicsChanged || missing.size > 0 || this.hasOtherTopics
     const isRaised = hasChanged || (!needsTarget && !coversStates(state, names, image))
     const epoch = state.groupEpoch + (isRaised ? 1 : 0)
     if (isRaised) this.records.push(epochRecord(context, epoch, hash))

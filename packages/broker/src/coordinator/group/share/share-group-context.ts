@@ -36,6 +36,8 @@ export interface ShareContext extends TimerContext {
      * next heartbeat.
      */
     isStale: boolean
+    /** The subscribed topics that have changed since the last epoch. */
+    readonly changedTopics: Set<string>
     /** The share-partition state change in progress, if any. */
     change: StateChange | null
   }

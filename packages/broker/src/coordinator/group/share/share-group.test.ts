@@ -5,6 +5,7 @@ import { errorName, type ProtocolError } from '@ottla/protocol'
 import type { Step, Ticket } from '../../runtime/state-machine.ts'
 import { NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 import type { GroupMachine } from '../group-machine.ts'
+import { takeEvents } from '../testing/event-lines.ts'
 import {
   imageWith,
   newGroupMachine,
@@ -397,4 +398,31 @@ test('an empty share group does not expire, and deleting it removes all of its r
   const left = new Map(scene.transcript.log.map(({ record }) => [record.key.toString('hex'), record.value]))
   assert.ok([...left.values()].every((value) => value === null))
   assert.equal(scene.transcript.subject.initializedShares(GROUP).reply, NO_PARTITIONS)
+})
+
+test('each rebalance of a share group reports its cause, and a heartbeat nothing', () => {
+  const scene = new Scene({ t: 1, u: 1 })
+  const epochs = new Map<string, number>()
+  const beat = (memberId: string, topics: string[] | null = null): string[] => {
+    for (const sent of [topics, null]) {
+      epochs.set(memberId, scene.exchange(memberId, epochs.get(memberId) ?? 0, sent)[0])
+      while (scene.asked.length > 0) scene.end()
+    }
+    return takeEvents(scene.transcript)
+  }
+  assert.deepEqual(beat('a', ['t']), ['member-joined client'])
+  assert.deepEqual(beat('a'), [])
+  assert.deepEqual(beat('a', ['t', 'u']), ['subscription-changed client u'])
+  for (const topics of [
+    { t: 2, u: 1 },
+    { t: 2, u: 2 },
+  ]) {
+    scene.setTopics(topics)
+    assert.deepEqual(beat('a'), [`topics-changed ${topics.u === 1 ? 't' : 'u'}`])
+  }
+  scene.transcript.advance(45_000)
+  assert.deepEqual(takeEvents(scene.transcript), ['session-expired client 45000ms t:0 t:1 u:0 u:1'])
+  beat('b', ['t'])
+  scene.send('b', -1)
+  assert.deepEqual(takeEvents(scene.transcript), ['member-left client'])
 })

@@ -3,14 +3,16 @@
  * its members and their assigned partitions. The delivery state of the records is managed by the partition leaders and
  * persisted by the share coordinator. `group-machine.ts` calls this class.
  */
-import type { Uuid } from '@ottla/metadata'
+import type { TopicChange, Uuid } from '@ottla/metadata'
+import type { EventPartition } from '../../runtime/events.ts'
 import { type CoordinatorRecord, type Step, step, type Ticket } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { CommitCheck, Group, OffsetAging } from '../group.ts'
 import type { GroupRecord } from '../group-records.ts'
 import { HeartbeatGroup, type HeartbeatGroupParts } from '../heartbeat-group.ts'
 import { withErrorResponse } from '../member-checks.ts'
-import type { TopicWatcher } from '../topic-watch.ts'
+import { namedPartitions } from '../member-events.ts'
+import { noteChange, type TopicWatcher } from '../topic-watch.ts'
 import { type DescribedShareGroup, describeShareGroup, phaseOf } from './describe-share-group.ts'
 import type { Initialization, ShareContext, StateChange } from './share-group-context.ts'
 import { ShareGroupState } from './share-group-state.ts'
@@ -41,7 +43,7 @@ export class ShareGroup extends HeartbeatGroup<ShareMember> implements Group, To
     this.#state = new ShareGroupState(groupId, (topic, isSubscribed) =>
       isSubscribed ? watch.watch(topic, this) : watch.unwatch(topic, this),
     )
-    const soft = { isStale: false, change: null }
+    const soft = { isStale: false, changedTopics: new Set<string>(), change: null }
     this.#context = { groupId, state: this.#state, environment, soft, initialize, expired: this.expired }
   }
 
@@ -102,8 +104,10 @@ export class ShareGroup extends HeartbeatGroup<ShareMember> implements Group, To
 
   apply(record: GroupRecord): void {
     this.#state.apply(record)
+    if (record.type !== 'shareGroupMetadata') return
     // A new epoch reflects the current topics and share-partition states.
-    if (record.type === 'shareGroupMetadata') this.#context.soft.isStale = false
+    this.#context.soft.isStale = false
+    this.#context.soft.changedTopics.clear()
   }
 
   tombstones(): CoordinatorRecord[] {
@@ -123,7 +127,8 @@ export class ShareGroup extends HeartbeatGroup<ShareMember> implements Group, To
     this.#state.verify()
   }
 
-  topicsChanged(): void {
+  topicsChanged(change: TopicChange): void {
+    noteChange(this.#context.soft.changedTopics, change)
     this.#context.soft.isStale = true
   }
 
@@ -133,5 +138,9 @@ export class ShareGroup extends HeartbeatGroup<ShareMember> implements Group, To
 
   protected remove(member: ShareMember): Step {
     return removeMember(this.#context, member)
+  }
+
+  protected heldBy({ assigned }: ShareMember): EventPartition[] {
+    return namedPartitions(assigned, this.#context.environment.image())
   }
 }

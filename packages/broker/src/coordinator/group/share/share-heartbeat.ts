@@ -24,6 +24,7 @@ import type { Call, Caller } from '../group.ts'
 import { groupRecord } from '../group-records.ts'
 import { memberTimer, timerKey } from '../heartbeat-group.ts'
 import { checkCapacity, checkEpoch, knownMember } from '../member-checks.ts'
+import { leaveEvent, updateEvents } from '../member-events.ts'
 import { epochRecord, NextEpoch, targetEpochRecord } from './share-epoch.ts'
 import type { ShareContext } from './share-group-context.ts'
 import { memberTombstones } from './share-group-state.ts'
@@ -52,7 +53,8 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
   const { state, environment, groupId } = context
   const before = memberOf(context, request)
   const reported = withMetadata(before, request, caller)
-  const next = new NextEpoch(context, reported, !areSameNames(before.topicNames, reported.topicNames))
+  const hasSubscriptionChanged = !areSameNames(before.topicNames, reported.topicNames)
+  const next = new NextEpoch(context, reported, hasSubscriptionChanged)
   const member = next.moved(reported)
   const records = [
     ...(isSameMetadata(before, reported) ? [] : [memberRecord(groupId, reported)]),
@@ -81,16 +83,26 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
     records,
     responses,
     timers,
+    events: updateEvents(member, {
+      groupId,
+      caller,
+      before: state.members.get(member.memberId),
+      subscriptions: hasSubscriptionChanged ? [before.topicNames, member.topicNames] : null,
+      // The epoch that follows the initialization of new partitions belongs to the same rebalance.
+      isEpochRaised: next.hasOtherTopics,
+      changedTopics: context.soft.changedTopics,
+    }),
     rejected: rejectAndStartTimers({ responses }, state.members.has(member.memberId) ? timers : []),
   })
 }
 
 /** Handles a heartbeat with which a member leaves the group. Throws ProtocolError if the request is rejected. */
-export function leave(context: ShareContext, { request, ticket }: ShareHeartbeatCall): Step {
-  const { memberId, memberEpoch } = request
+export function leave(context: ShareContext, { request, caller, ticket }: ShareHeartbeatCall): Step {
+  const { groupId, memberId, memberEpoch } = request
   const member = knownMember(context, memberId)
   const reply = { errorCode: errorCode('NONE'), memberId, memberEpoch, heartbeatIntervalMs: 0 }
-  return { ...removeMember(context, member), responses: [respond(ticket, reply)] }
+  const events = [leaveEvent(member, { groupId, caller })]
+  return { ...removeMember(context, member), events, responses: [respond(ticket, reply)] }
 }
 
 export function removeMember(context: ShareContext, { memberId, topicNames }: ShareMember): Step {

@@ -12,7 +12,10 @@ test('altering offsets returns an error if the group coordinator fails to record
     () => Promise.reject(new ProtocolError('COORDINATOR_NOT_AVAILABLE')),
     () => Promise.reject(new ProtocolError('NOT_COORDINATOR')),
   ]
-  const groups = { submit: () => outcomes.shift()!(), topic: { ledPartitionOf: () => undefined } }
+  const groups = {
+    submit: () => outcomes.shift()!(),
+    topic: { ledPartitionOf: () => undefined, summary: async () => ({ startOffset: -1 }) },
+  }
   const states = { initialize: async () => undefined }
   const parts = { groups, states, timers: time, logger: { debug: () => undefined } }
   const offsets = new ShareOffsets(parts as unknown as ShareOffsetsOptions)
@@ -92,7 +95,7 @@ test('each partition of each topic gets its own start offset, outcome and descri
   const leaders = { of: async () => () => 100 }
   const offsets = new ShareOffsets({ groups, states, leaders } as unknown as ShareOffsetsOptions)
   const startsFrom = (first: number) => new Map([0, 1].map((index) => [index, first + index]))
-  const outcomeOf = await offsets.alter(
+  const { outcomeOf } = await offsets.alter(
     'g',
     new Map([
       ['t', startsFrom(10)],

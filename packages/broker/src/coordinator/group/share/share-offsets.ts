@@ -49,6 +49,12 @@ const AT_ONCE_MAX = 100
 /** The backoff before retrying the write of the record that marks a change as complete. */
 const END_RETRY_MS = 500
 
+interface Alteration {
+  readonly outcomeOf: ShareOutcomes
+  /** Undefined or −1 if the start offset was not known. */
+  readonly offsetBefore: (topicId: Uuid, index: number) => number | undefined
+}
+
 export class ShareOffsets implements Disposable {
   readonly #options: ShareOffsetsOptions
   readonly #stopped = new AbortController()
@@ -82,18 +88,23 @@ export class ShareOffsets implements Disposable {
   }
 
   /** Sets the group's start offsets. `offsets` is keyed by topic id and partition. */
-  alter(groupId: string, offsets: ReadonlyMap<Uuid, ReadonlyMap<number, number>>): Promise<ShareOutcomes> {
+  alter(groupId: string, offsets: ReadonlyMap<Uuid, ReadonlyMap<number, number>>): Promise<Alteration> {
     const partitions = new Map(Array.from(offsets, ([topicId, byIndex]) => [topicId, new Set(byIndex.keys())]))
     return this.#inOrder(groupId, async () => {
       const started = await this.#options.groups.submit<Omit<Initialization, 'groupId'>>(groupId, (machine, ticket) =>
         machine.alterShares(groupId, partitions, ticket),
       )
+      const before = new Map<string, number>()
+      await this.#each(partitions, async (topicId, partition) => {
+        const { startOffset } = await this.#options.states.summary({ groupId, topicId, partition })
+        before.set(`${topicId} ${partition}`, startOffset)
+      })
       const startOf = (topicId: Uuid, index: number): number => offsets.get(topicId)!.get(index)!
       const { outcomeOf, notNoted } = await this.#initialize({ groupId, ...started }, startOf)
       // Fail if the change was not recorded, because the group's next coordinator would reinitialize the states from
       // the group's settings.
       if (notNoted !== null && partitions.size > 0) throw notNoted
-      return outcomeOf
+      return { outcomeOf, offsetBefore: (topicId, index) => before.get(`${topicId} ${index}`) }
     })
   }
 

@@ -8,15 +8,16 @@ import { respond, type Step, step } from '../../runtime/state-machine.ts'
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts'
 import { allTimerKeys } from '../heartbeat-group.ts'
 import { knownMember, knownStaticMember } from '../member-checks.ts'
-import type { StreamsContext } from './streams-group-context.ts'
+import { leaveEvent } from '../member-events.ts'
+import { heldBy, type StreamsContext } from './streams-group-context.ts'
 import { StreamsGroupDraft } from './streams-group-draft.ts'
 import type { StreamsHeartbeatCall } from './streams-heartbeat-request.ts'
 import type { StreamsMember } from './streams-member.ts'
 import { NO_TASKS } from './tasks.ts'
 
 /** Handles a heartbeat with which a member leaves the group. Throws ProtocolError if the request is rejected. */
-export function leaveByHeartbeat(context: StreamsContext, { request, ticket }: StreamsHeartbeatCall): Step {
-  const { memberId, memberEpoch, instanceId, shutdownApplication } = request
+export function leaveByHeartbeat(context: StreamsContext, { request, caller, ticket }: StreamsHeartbeatCall): Step {
+  const { groupId, memberId, memberEpoch, instanceId, shutdownApplication } = request
   const member = instanceId === null ? knownMember(context, memberId) : knownStaticMember(context, instanceId, memberId)
   if (shutdownApplication) context.soft.shutdownBy ??= memberId
   const gone =
@@ -30,7 +31,8 @@ export function leaveByHeartbeat(context: StreamsContext, { request, ticket }: S
     status: [],
     endpointInformationEpoch: 0,
   }
-  return { ...gone, responses: [respond(ticket, { reply, missingTopics: [] })] }
+  const events = [leaveEvent(member, { groupId, caller, partitions: heldBy(context, member) })]
+  return { ...gone, events, responses: [respond(ticket, { reply, missingTopics: [] })] }
 }
 
 /**

@@ -1,4 +1,5 @@
 /** The context in which a streams group handles an event, including soft state that is not in the log. */
+import type { EventPartition } from '../../runtime/events.ts'
 import type { Step, TimerStart } from '../../runtime/state-machine.ts'
 import type { GroupEnvironment } from '../group.ts'
 import type { StreamsSettings } from '../group-settings.ts'
@@ -19,6 +20,8 @@ export interface SoftState {
   shutdownBy: string | null
   /** Incremented when the task assignment changes for a member that serves interactive queries. */
   endpointEpoch: number
+  /** The topics of the topology that have changed since the last epoch. */
+  readonly changedTopics: Set<string>
   readonly connections: MemberConnections
   /** Keyed by member id. */
   readonly taskOffsets: Map<string, TaskOffsets>
@@ -36,6 +39,15 @@ export function settingsOf({ environment, groupId }: StreamsContext): StreamsSet
 
 export function sessionTimer(context: StreamsContext, member: StreamsMember): TimerStart {
   return memberTimer(context, member, { purpose: 'session', afterMs: settingsOf(context).sessionTimeoutMs })
+}
+
+/** Returns the source partitions of the member's active tasks. */
+export function heldBy({ state }: StreamsContext, { assigned }: StreamsMember): EventPartition[] {
+  return (state.topology?.subtopologies ?? []).flatMap(({ subtopologyId, sourceTopics }) =>
+    sourceTopics.flatMap((topic) =>
+      Array.from(assigned.active.get(subtopologyId) ?? [], (partition) => ({ topic, partition })),
+    ),
+  )
 }
 
 /**

@@ -3,15 +3,17 @@
  * topology, requests the creation of its internal topics, and assigns the tasks. `group-machine.ts` calls this class.
  */
 
+import type { TopicChange } from '@ottla/metadata'
+import type { EventPartition } from '../../runtime/events.ts'
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
 import type { CommitCheck, CommitRequest, CommittedTopic, FetchRequest, Group, OffsetAging } from '../group.ts'
 import type { GroupRecord } from '../group-records.ts'
 import { HeartbeatGroup, type HeartbeatGroupParts, rebalanceTimer } from '../heartbeat-group.ts'
 import { MemberConnections, withErrorResponse } from '../member-checks.ts'
 import { checkCommit, fetchError } from '../offset-validation.ts'
-import type { TopicWatcher } from '../topic-watch.ts'
+import { noteChange, type TopicWatcher } from '../topic-watch.ts'
 import { removeMember } from './leave-streams-group.ts'
-import { type HandleHeartbeat, type StreamsContext, sessionTimer } from './streams-group-context.ts'
+import { type HandleHeartbeat, heldBy, type StreamsContext, sessionTimer } from './streams-group-context.ts'
 import { phaseOf, StreamsGroupState } from './streams-group-state.ts'
 import type { StreamsHeartbeatCall } from './streams-heartbeat-request.ts'
 import { activeSince, type StreamsMember } from './streams-member.ts'
@@ -40,6 +42,7 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMember> implements Group
       environment,
       soft: {
         configured: null,
+        changedTopics: new Set(),
         isDelayed: false,
         shutdownBy: null,
         endpointEpoch: 0,
@@ -88,7 +91,10 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMember> implements Group
   apply(record: GroupRecord, { timestampMs }: Pick<RecordOrigin, 'timestampMs'>): void {
     this.#state.apply(record)
     const { soft } = this.#context
-    if (record.type === 'streamsGroupMetadata') this.#epochSinceMs = timestampMs
+    if (record.type === 'streamsGroupMetadata') {
+      this.#epochSinceMs = timestampMs
+      soft.changedTopics.clear()
+    }
     if (record.type === 'streamsGroupTopology') this.#readers = null
     if (record.type !== 'streamsGroupMemberMetadata' || record.value !== null) return
     soft.taskOffsets.delete(record.key.memberId)
@@ -121,7 +127,8 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMember> implements Group
     this.#state.verify()
   }
 
-  topicsChanged(): void {
+  topicsChanged(change: TopicChange): void {
+    noteChange(this.#context.soft.changedTopics, change)
     this.#context.soft.configured = null
   }
 
@@ -131,6 +138,10 @@ export class StreamsGroup extends HeartbeatGroup<StreamsMember> implements Group
 
   protected remove(member: StreamsMember): Step {
     return removeMember(this.#context, member)
+  }
+
+  protected heldBy(member: StreamsMember): EventPartition[] {
+    return heldBy(this.#context, member)
   }
 
   #readersByTopic(): ReadonlyMap<string, string> {

@@ -5,12 +5,14 @@
  */
 
 import { ProtocolError } from '@ottla/protocol'
+import type { CoordinatorEvent } from '../../runtime/events.ts'
 import { rejectAndStartTimers, respond, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
 import { assignTasks } from '../assignors/sticky-tasks.ts'
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts'
 import type { Caller, GroupEnvironment } from '../group.ts'
 import { allTimerKeys, rebalanceTimer, timerKey } from '../heartbeat-group.ts'
 import { checkCapacity, checkEpoch, instanceInUse, knownMember, knownStaticMember } from '../member-checks.ts'
+import { updateEvents } from '../member-events.ts'
 import { type ConfiguredTopology, configuredOf } from './configured-topology.ts'
 import { leaveByHeartbeat } from './leave-streams-group.ts'
 import { reconcileTasks } from './reconcile-tasks.ts'
@@ -64,10 +66,31 @@ function heartbeat(context: StreamsContext, { request, caller, ticket }: Streams
       ...(member !== reported && member.state === 'unrevoked' ? [rebalanceTimer(context, member)] : []),
     ],
     cancelled: obsoleteTimers(context, received, member),
+    events: eventsOf(context, draft, { received, caller }),
     rejected: (error) => {
       if (beginsDelay) soft.isDelayed = false
       return alive(error)
     },
+  })
+}
+
+function eventsOf(
+  { groupId, state, soft }: StreamsContext,
+  draft: StreamsGroupDraft,
+  { received: { reported, configured }, caller }: { readonly received: ReceivedHeartbeat; readonly caller: Caller },
+): CoordinatorEvent[] {
+  const { instanceId, memberId, rebalanceTimeoutMs: timeoutMs } = reported
+  const before = (instanceId === null ? undefined : state.staticMember(instanceId)) ?? state.members.get(memberId)
+  return updateEvents(reported, {
+    groupId,
+    caller,
+    instanceId,
+    timeoutMs,
+    before,
+    isReplaced: before !== undefined && draft.isRemoved(before.memberId),
+    subscriptions: null,
+    isEpochRaised: draft.groupEpoch > state.groupEpoch,
+    changedTopics: configured.metadataHash === state.metadataHash ? null : soft.changedTopics,
   })
 }
 

@@ -160,6 +160,7 @@ export function requestOf(memberId: string, { epoch, owned = null, ...fields }: 
     serverAssignor: null,
     topicPartitions,
     wantsSessionTimeout: false,
+    reason: null,
     ...fields,
   }
 }

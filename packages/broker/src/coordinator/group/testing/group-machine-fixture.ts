@@ -209,6 +209,7 @@ export class GroupMachineFixture {
       serverAssignor: null,
       topicPartitions: [],
       wantsSessionTimeout: false,
+      reason: null,
       ...parts,
     }
     return this.transcript.submit<ConsumerHeartbeatReply>((machine, ticket, nowMs) =>

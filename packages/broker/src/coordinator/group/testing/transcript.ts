@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { emptyImage, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import type { CoordinatorEvent } from '../../runtime/events.ts'
 import { retryTimerOnRejection } from '../../runtime/machine-runner.ts'
 import type {
   BackgroundWork,
@@ -73,6 +74,8 @@ export class Transcript<S extends Subject> {
   nowMs = START_MS
   /** All appended records. */
   readonly log: LoggedRecord[] = []
+  /** The events of the steps that the log has accepted. */
+  readonly events: CoordinatorEvent[] = []
   readonly #make: () => S
   readonly #timers = new Map<string, { readonly atMs: number; readonly start: TimerStart }>()
   /** The timers that start once their step's responses have been sent. */
@@ -110,6 +113,7 @@ export class Transcript<S extends Subject> {
       this.#timers.delete(key)
       this.#untold.delete(key)
     }
+    for (const event of step.events) this.events.push(event)
     for (const start of step.timers) this.#start(start)
     for (const work of step.work) this.#work.set(work.key, work)
     if (this.#uncommitted === null) for (const result of step.responses) result.give()
@@ -338,6 +342,7 @@ function topicImage(name: string, partitionCount: number, revision: number): Top
 
 export function testCaller(parts: Partial<Caller> = {}): Caller {
   return {
+    principal: 'User:ann',
     clientId: 'client',
     clientHost: '/127.0.0.1',
     connectionId: 1,

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { MetadataImage } from '@ottla/metadata'
+import { takeEvents } from '../coordinator/group/testing/event-lines.ts'
+import type { CoordinatorEvent } from '../coordinator/runtime/events.ts'
+import { ClientTable } from './client-table.ts'
+import { OutOfRangeReports } from './out-of-range.ts'
+
+const NAME = { principal: 'User:ann', clientId: 'c', address: 'h', softwareName: '', softwareVersion: '' }
+const fetchOf = (offset: number, partition = 0) => {
+  return { ...NAME, topic: 't', partition, offset, nearestOffset: offset < 50 ? 50 : 100 }
+}
+
+/** The log has the offsets 50 to 100. Each group is named after its committed offset. */
+function open(groups: readonly (number | null)[]) {
+  const time = new FakeTime()
+  const clients = new ClientTable(100)
+  for (const role of groups) clients.findOrAdd(NAME, { role: `${role}`, topic: 't', nowMs: 0 })
+  clients.findOrAdd(NAME, { role: '1', topic: 'other', nowMs: 0 })
+  const events: CoordinatorEvent[] = []
+  const sent: number[] = []
+  const topicsByName = new Map([['__consumer_offsets', { partitions: [{ leader: 1 }, { leader: 2 }, { leader: 2 }] }]])
+  const send = async (_: number, __: unknown, { fetches }: { fetches: unknown[] }) => {
+    sent.push(fetches.length)
+    await time.sleep(1_000)
+    throw new Error('no response')
+  }
+  const reports = new OutOfRangeReports({
+    brokerId: 1,
+    image: () => ({ topicsByName }) as unknown as MetadataImage,
+    clients,
+    groups: { committedOffset: (groupId) => JSON.parse(groupId) },
+    lines: { send } as never,
+    events: { record: (event) => events.push(event) },
+  })
+  return { time, reports, events, sent }
+}
+
+test('only the groups of the client whose committed offset is outside the log, or missing, get the event', () => {
+  const { reports, events } = open([-1, 0, 49, 50, 100, 101, null])
+  reports.receive([fetchOf(10), fetchOf(200), { ...fetchOf(10), clientId: 'another' }])
+  assert.deepEqual(
+    events.map(({ cause, name, offsets }) => `${name} ${cause} ${offsets}`),
+    [
+      '-1 records-missed 40',
+      '0 records-missed 40',
+      '49 records-missed 40',
+      '-1 offset-beyond-end 100',
+      '101 offset-beyond-end 100',
+    ],
+  )
+})
+
+test('the partitions of a response share an event, and a silent broker gets one bounded report at a time', async () => {
+  const { time, reports, events, sent } = open([10])
+  for (const partition of [0, 1]) reports.report(fetchOf(10 + partition, partition))
+  await time.run(1)
+  assert.equal(events[0]!.offsets, 79)
+  assert.deepEqual(takeEvents({ events }), ['records-missed c t:0=10>50 t:1=11>50'])
+  for (let i = 0; i < 1_500; i++) reports.report(fetchOf(10))
+  await time.run(5_000)
+  reports.report(fetchOf(10))
+  await time.run(1)
+  assert.deepEqual([sent, events.length], [[2, 1_000, 1], 2])
+})

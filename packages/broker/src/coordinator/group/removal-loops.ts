@@ -1,0 +1,92 @@
+/**
+ * Finds what only a sequence of events shows: a member that leaves and joins again without a restart, and a group whose
+ * members are removed again and again while it commits nothing new.
+ *
+ * A removal continues a streak only if its member has joined since the streak's last removal. So the members that a
+ * deployment or a failed machine takes away count once, however many they are.
+ */
+import { BoundedMap } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
+import type { EventCause } from '@ottla/protocol/apis/10071-describe-events.ts'
+import { type CoordinatorEvent, digestOf } from '../runtime/events.ts'
+
+export const LOOP_REMOVALS_MIN = 3
+/** Several times the default poll interval, which is the period of most loops. */
+export const STREAK_GAP_MS_MAX = 3_600_000
+/** Removals within this time count as one, so that a group's offsets are not added up for each of 1,000 members. */
+const TOGETHER_MS = 500
+/** The limit on the streaks, and on the connections whose member has left. */
+const REMEMBERED_MAX = 10_000
+/** The latest joins that a streak remembers. */
+const JOINS_MAX = 16
+const PARTITIONS_MAX = 3
+
+const TIMEOUTS: ReadonlySet<EventCause> = new Set(['session-expired', 'rebalance-timed-out', 'sync-timed-out'])
+/** The reasons with which Java's and Ottla's consumers leave when their application is too slow. */
+const TOO_SLOW = /(?:poll|processing) timeout has expired/
+
+interface Streak {
+  readonly count: number
+  readonly lastMs: number
+  readonly position: number
+  /** The digests of the members that have joined since `lastMs`. */
+  readonly joined: string[]
+  readonly partitions: CoordinatorEvent['partitions']
+}
+
+interface Removal {
+  readonly group: string
+  readonly member: string
+  readonly partitions: CoordinatorEvent['partitions']
+}
+
+export interface RemovalLoopsOptions {
+  readonly clock: Clock
+  /** The sum of the group's committed offsets, or null for a group that never commits any. */
+  readonly positionOf: (groupId: string) => number | null
+}
+
+export class RemovalLoops {
+  readonly #options: RemovalLoopsOptions
+  readonly #streaks = new BoundedMap<string, Streak>(REMEMBERED_MAX)
+  /** By connection id. */
+  readonly #left = new BoundedMap<number, Removal>(REMEMBERED_MAX)
+
+  constructor(options: RemovalLoopsOptions) {
+    this.#options = options
+  }
+
+  /** Returns the events to report in place of this one. */
+  follow(event: CoordinatorEvent): CoordinatorEvent[] {
+    const { cause, memberId, connectionId } = event
+    if (memberId === undefined) return [event]
+    const partitions = event.partitions?.slice(0, PARTITIONS_MAX)
+    const own = { group: digestOf(event.name), member: digestOf(memberId), partitions }
+    if (TIMEOUTS.has(cause) || (cause === 'member-left' && TOO_SLOW.test(event.reason ?? '')))
+      return [event, ...this.#removed(own, event)]
+    if (cause === 'member-left') this.#left.set(connectionId!, own)
+    if (cause !== 'member-joined' && cause !== 'member-replaced') return [event]
+    const left = this.#left.get(connectionId!)
+    this.#left.delete(connectionId!)
+    const events: CoordinatorEvent[] =
+      left?.group === own.group ? [{ ...event, cause: 'member-returned' }, ...this.#removed(left, event)] : [event]
+    const joined = this.#streaks.get(own.group)?.joined ?? []
+    if (joined.push(own.member) > JOINS_MAX) joined.shift()
+    return events
+  }
+
+  #removed({ group, member, partitions: held }: Removal, { name, client }: CoordinatorEvent): CoordinatorEvent[] {
+    const nowMs = this.#options.clock.monotonicMs()
+    const known = this.#streaks.get(group)
+    if (known !== undefined && nowMs - known.lastMs < TOGETHER_MS) return []
+    const position = this.#options.positionOf(name)
+    if (position === null) return []
+    const last = known?.position === position && nowMs - known.lastMs <= STREAK_GAP_MS_MAX ? known : undefined
+    if (last?.joined.includes(member) === false) return []
+    const count = (last?.count ?? 0) + 1
+    const partitions = held?.length ? held : last?.partitions
+    this.#streaks.set(group, { count, lastMs: nowMs, position, joined: [], partitions })
+    if (count < LOOP_REMOVALS_MIN) return []
+    return [{ cause: 'removal-loop', name, client, partitions, offsets: position, timeoutMs: nowMs - last!.lastMs }]
+  }
+}
