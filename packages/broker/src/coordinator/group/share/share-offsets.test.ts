@@ -16,7 +16,7 @@ test('altering offsets returns an error if the group coordinator fails to record
     submit: () => outcomes.shift()!(),
     topic: { ledPartitionOf: () => undefined, summary: async () => ({ startOffset: -1 }) },
   }
-  const states = { initialize: async () => undefined }
+  const states = { initialize: async () => undefined, summary: async () => ({ startOffset: -1 }) }
   const parts = { groups, states, timers: time, logger: { debug: () => undefined } }
   const offsets = new ShareOffsets(parts as unknown as ShareOffsetsOptions)
   const altered = offsets.alter('g', new Map([['t', new Map([[0, 5]])]]))
