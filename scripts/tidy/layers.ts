@@ -18,7 +18,7 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   broker: ['base', 'protocol', 'storage', 'metadata', 'config', 'client'],
   insight: ['base', 'protocol', 'schemas', 'client'],
   balance: ['base', 'protocol', 'client', 'insight'],
-  backup: ['base', 'protocol', 'storage', 'config', 'client', 'broker', 'insight'],
+  backup: ['base', 'protocol', 'storage', 'config', 'client', 'broker', 'insight', 'registry'],
   setup: ['base', 'config', 'insight'],
   service: ['base', 'protocol', 'client'],
   console: ['base', 'protocol', 'client', 'insight', 'balance', 'service'],

@@ -7,7 +7,7 @@ import { DiskError, NodeDisk } from '@ottla/base/disk'
 import { alterGroupOffsets, createAcls, deleteRecords } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { waitUntil } from '../../../tests/support/wait-until.ts'
-import { chooseBackup, olderTopics } from './directory.ts'
+import { chooseBackup } from './directory.ts'
 import type { Backup } from './manifest.ts'
 import { AUTHORIZED, BackupFixture, hookedClient, rowsOf, storedRows, valuesOf } from './testing/backup-fixture.ts'
 import { Verifier } from './verification.ts'
@@ -252,24 +252,6 @@ test('--keep lets no narrower or empty backup displace a full one', async () => 
   await next()
   const empty = await next()
   assert.deepEqual(fixture.directory.ids(), [last, empty])
-})
-
-test('a restore names the older backup that has a recreated topic, or one that was left out', async () => {
-  await using fixture = await withOrders()
-  const { directory } = fixture
-  const older = (selection = {}) => olderTopics(directory, chooseBackup(directory, selection), selection)
-  await fixture.createTopic({ name: 'mails' })
-  await fixture.send('mails', ['x'])
-  await fixture.create()
-  const { id } = (await fixture.create()).backup
-  assert.deepEqual(older(), [])
-  await fixture.deleteTopic('orders')
-  await fixture.createTopic({ name: 'orders' })
-  await fixture.create({ topic: ['orders'] })
-  const sentence = (names: string) =>
-    `Deleted, recreated or left out before this backup: ${names}. For the earlier records, add --backup ${id}`
-  assert.deepEqual([older({ topic: ['orders'] }), older()], [[sentence('orders')], [sentence('mails, orders')]])
-  assert.deepEqual(older({ topic: ['mails'] }), [])
 })
 
 test('any flipped byte is found by name, and the next backup does not inherit it', async () => {

@@ -23,7 +23,6 @@ import {
   MANIFEST_NAME,
   SCHEMAS_TOPIC,
   type Selection,
-  type TopicBackup,
 } from './manifest.ts'
 import { isSelected, isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
 
@@ -208,30 +207,6 @@ function replaces(newer: Backup, older: Backup): boolean {
     older.topics.every(({ name }) => isWanted(newer.selection, name)) &&
     (hasRecords(newer) || !hasRecords(older))
   )
-}
-
-/**
- * Returns a sentence for each older backup that is the last one with the records of a selected topic. A producer soon
- * creates a deleted topic again, so the newest backup with that name may not have what the user is looking for.
- */
-export function olderTopics(directory: BackupDirectory, chosen: Backup, selection: Selection): string[] {
-  const keyOf = ({ name, topicId }: TopicBackup) => `${name} ${topicId}`
-  const seen = new Set(chosen.topics.map(keyOf))
-  const sentences: string[] = []
-  for (const id of directory.ids().toReversed()) {
-    const backup = id < chosen.id ? directory.read(id) : null
-    if (backup === null || backup instanceof Error) continue
-    const topics = backup.topics.filter(
-      (topic) => isSelected(selection, topic.name) && !seen.has(keyOf(topic)) && bytesOf([topic]) > 0,
-    )
-    if (topics.length === 0) continue
-    for (const topic of topics) seen.add(keyOf(topic))
-    const names = listed(topics.map(({ name }) => name))
-    sentences.push(
-      `Deleted, recreated or left out before this backup: ${names}. For the earlier records, add --backup ${id}`,
-    )
-  }
-  return sentences
 }
 
 /**

@@ -169,7 +169,7 @@ export function segmentPath(partitionName: string, baseOffset: number): string {
   return `${partitionName}/${fileName(baseOffset, LOG_SUFFIX)}`
 }
 
-export function partitionsOf(topics: readonly TopicBackup[]) {
+export function partitionsOf<Partition>(topics: readonly { name: string; partitions: readonly Partition[] }[]) {
   return topics.flatMap(({ name: topic, partitions }) =>
     partitions.map((stored, partition) => ({ ...stored, topic, partition, name: `${topic}-${partition}` })),
   )

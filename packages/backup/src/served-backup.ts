@@ -7,14 +7,22 @@ import { os, type Random, systemRandom } from '@ottla/base'
 import type { BlockingDisk, BlockingDiskFile } from '@ottla/base/disk'
 import { type Logger, SILENT_LOGGER } from '@ottla/base/logging'
 import { MemoryNetwork } from '@ottla/base/network'
-import { systemTimers } from '@ottla/base/time'
+import { systemClock, systemTimers } from '@ottla/base/time'
 import { Broker, type StartOptions } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
 import { abortTransaction, alterGroupOffsets, createAcls, createTopics, describeProducers } from '@ottla/client/admin'
 import type { Acl } from '@ottla/protocol'
 import { describesLogs, formatCheckpoint, LOG_START_NAME, PARTITION_METADATA_NAME } from '@ottla/storage'
 import type { BackupDirectory } from './directory.ts'
-import { type Backup, partitionsOf, type Settings, segmentPath } from './manifest.ts'
+import {
+  type Backup,
+  type PartitionBackup,
+  partitionsOf,
+  type Segment,
+  type Settings,
+  segmentPath,
+  type TopicDefinition,
+} from './manifest.ts'
 import { servedSettings } from './topic-settings.ts'
 
 export interface ServedOptions {
@@ -22,6 +30,7 @@ export interface ServedOptions {
   readonly purpose: 'restore' | 'look'
   readonly signal: AbortSignal
   readonly logger?: Logger
+  readonly ports?: StartOptions['ports']
 }
 
 const SETTINGS: Settings = {
@@ -36,15 +45,28 @@ const SETTINGS: Settings = {
 /** A topic may have thousands of partitions to create or to recover. */
 const SETUP_MS_MAX = 600_000
 
+/** A segment may be the first `bytes` of a file elsewhere, for a restore that cuts or extends a log. */
+interface ServedSegment extends Pick<Segment, 'baseOffset' | 'bytes'> {
+  readonly path?: string
+}
+
+interface ServedPartition extends Pick<PartitionBackup, 'startOffset' | 'endOffset'> {
+  readonly segments: readonly ServedSegment[]
+}
+
+interface ServedContent extends Pick<Backup, 'id' | 'groups'> {
+  readonly topics: readonly (TopicDefinition & { readonly partitions: readonly ServedPartition[] })[]
+}
+
 export class ServedBackup implements AsyncDisposable {
   readonly #disk: BlockingDisk
   readonly #path: string
   readonly #options: ServedOptions
   /** The files in the backup, by the paths of the empty files that stand for them in the scratch directory. */
-  readonly #segments = new Map<string, string>()
+  readonly #segments = new Map<string, Required<ServedSegment>>()
 
   /** Prepares the scratch directory. The broker's first start there reads all segments, to build their indexes. */
-  static async open(directory: BackupDirectory, backup: Backup, options: ServedOptions): Promise<ServedBackup> {
+  static async open(directory: BackupDirectory, backup: ServedContent, options: ServedOptions): Promise<ServedBackup> {
     const served = new ServedBackup(directory.disk, options)
     try {
       await served.#setUp((client) => createReadOnlyTopics(client, backup))
@@ -66,7 +88,13 @@ export class ServedBackup implements AsyncDisposable {
   /** The options to start the broker with. Its ACLs let every client read, and none write. */
   brokerOptions(settings: Settings): StartOptions {
     const { signal, logger = SILENT_LOGGER } = this.#options
-    const ports = { disk: this.#disk, logger, openWriteback: undefined, openFileSystemSync: undefined }
+    const ports = {
+      ...this.#options.ports,
+      disk: this.#disk,
+      logger,
+      openWriteback: undefined,
+      openFileSystemSync: undefined,
+    }
     return { dataDirectory: this.#path, settings: { ...SETTINGS, ...settings }, signal, ports }
   }
 
@@ -77,16 +105,17 @@ export class ServedBackup implements AsyncDisposable {
 
   /** Runs the broker on a network in memory, where this process is the only client, and a super user. */
   async #setUp(act: (client: Client) => Promise<void>): Promise<void> {
-    const network = new MemoryNetwork({ timers: systemTimers }).join('backup')
+    const { clock = systemClock, timers = systemTimers } = this.#options.ports ?? {}
+    const network = new MemoryNetwork({ timers }).join('backup')
     const options = this.brokerOptions({ 'super.users': 'User:ANONYMOUS' })
     const ports = { ...options.ports, network, openFileSender: undefined }
     await using broker = await Broker.start({ ...options, ports })
-    await using client = await openClient({ bootstrap: broker.bootstrap, ports: { network } })
+    await using client = await openClient({ bootstrap: broker.bootstrap, ports: { network, clock, timers } })
     await act(client)
   }
 
   /** Replaces the empty logs. A broker rebuilds the indexes and the producer state of segments that have none. */
-  #addSegments(backupPath: string, { topics }: Backup): void {
+  #addSegments(backupPath: string, { topics }: ServedContent): void {
     const disk = this.#disk
     const create = (path: string) => disk.open(join(this.#path, path), { create: true }).close()
     for (const { name } of disk.list(this.#path)) if (describesLogs(name)) disk.remove(join(this.#path, name))
@@ -99,9 +128,9 @@ export class ServedBackup implements AsyncDisposable {
       }
       // The active segment is a real file, so that the broker appends to no file of the backup.
       for (const { baseOffset } of [...segments, { baseOffset: endOffset }]) create(segmentPath(name, baseOffset))
-      for (const { baseOffset } of segments) {
-        const path = segmentPath(name, baseOffset)
-        this.#segments.set(join(this.#path, path), join(backupPath, path))
+      for (const segment of segments) {
+        const path = segmentPath(name, segment.baseOffset)
+        this.#segments.set(join(this.#path, path), { path: join(backupPath, path), ...segment })
       }
     }
   }
@@ -111,7 +140,7 @@ export function randomName(random: Random): string {
   return random.bytes(16).toString('hex')
 }
 
-async function createReadOnlyTopics(client: Client, { topics }: Backup): Promise<void> {
+async function createReadOnlyTopics(client: Client, { topics }: ServedContent): Promise<void> {
   const newTopics = topics.map((topic) => {
     return { name: topic.name, partitions: topic.partitions.length, configs: servedSettings(topic) }
   })
@@ -129,7 +158,7 @@ async function createReadOnlyTopics(client: Client, { topics }: Backup): Promise
   check(await createAcls(client, acls))
 }
 
-async function prepareLook(client: Client, backup: Backup, { signal }: ServedOptions): Promise<void> {
+async function prepareLook(client: Client, backup: ServedContent, { signal }: ServedOptions): Promise<void> {
   const partitions = partitionsOf(backup.topics)
   const bounds = { timeoutMs: SETUP_MS_MAX, signal }
   const described = await describeProducers(
@@ -157,14 +186,19 @@ export function check<Outcome extends { readonly error: Error | null }>(outcomes
 }
 
 /** Returns a disk on which each key of `segments` has the content of its value, which is opened read-only. */
-function withSegments(disk: BlockingDisk, segments: ReadonlyMap<string, string>): BlockingDisk {
+function withSegments(disk: BlockingDisk, segments: ReadonlyMap<string, Required<ServedSegment>>): BlockingDisk {
   const open: BlockingDisk['open'] = (path, options) => {
     const original = segments.get(join(path))
     if (original === undefined) return disk.open(path, options)
     // Not every system can fsync a file that is open only for reading.
-    return overriding<BlockingDiskFile>(disk.open(original, { readOnly: true }), { sync: async () => {}, syncNow() {} })
+    const overrides = { sync: async () => {}, syncNow() {}, size: () => original.bytes }
+    return overriding<BlockingDiskFile>(disk.open(original.path, { readOnly: true }), overrides)
   }
-  return overriding(disk, { open, stat: (path) => disk.stat(segments.get(join(path)) ?? path) })
+  const stat: BlockingDisk['stat'] = (path) => {
+    const original = segments.get(join(path))
+    return original === undefined ? disk.stat(path) : { ...disk.stat(original.path)!, size: original.bytes }
+  }
+  return overriding(disk, { open, stat })
 }
 
 /** The result is no instance of the target's class, so the broker gives no work to threads with their own disk. */

@@ -7,6 +7,8 @@ import type { Settings, TopicDefinition } from './manifest.ts'
 /** These settings are not given to a mirror, but a restored topic needs them. */
 const TIERING = /^(remote|local)\./
 const PROTECTION = 'deletion.protection'
+/** It names the group of a queue, which does not read a copy under another name. */
+const QUEUE = 'retention.share.group'
 /** These describe what the original topic was doing, and mean nothing for the restored one. */
 const TRANSIENT = /^mirror\.|throttled\.replicas$/
 
@@ -30,9 +32,9 @@ export function servedSettings(topic: TopicDefinition): Settings {
  */
 export function restoredSettings(
   topic: TopicDefinition,
-  defaults: ReadonlyMap<string, string | null>,
+  { defaults, isRenamed }: { readonly defaults: ReadonlyMap<string, string | null>; readonly isRenamed: boolean },
 ): { settings: Settings; adjustments: string[] } {
-  const isKept = (name: string) => TIERING.test(name) || name === PROTECTION
+  const isKept = (name: string) => TIERING.test(name) || name === PROTECTION || (name === QUEUE && !isRenamed)
   const entries = entriesOf(topic).filter(({ name }) => !isKept(name) && !TRANSIENT.test(name))
   const here = new Map(Array.from(defaults, ([name, value]) => [name, new Set([value ?? ''])]))
   const { values, adjustments, pinned } = mirrorSettings(entries, here)

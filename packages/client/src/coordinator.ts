@@ -38,7 +38,8 @@ interface RetryingCall<A extends AnyApi> extends CoordinatorCall<A> {
 
 /** The first version of FindCoordinator that takes a list of keys. */
 const LIST_VERSION_MIN = 4
-const KEY_TYPES = { group: 0, transaction: 1 } as const
+const KEY_TYPES = { group: 0, transaction: 1, share: 2 } as const
+const KEY_NAMES = { group: 'group', transaction: 'transactional id', share: 'share partition' }
 /** The first version with a key type. Version 0 can find only group coordinators. */
 const KEY_TYPE_VERSION_MIN = 1
 
@@ -46,13 +47,13 @@ const KEY_TYPE_VERSION_MIN = 1
 const MOVED: readonly ErrorName[] = ['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_LOAD_IN_PROGRESS']
 
 export class Coordinator {
-  /** The group's id, or the transactional id. */
+  /** The group's id, the transactional id, or `GROUP:TOPIC_ID:PARTITION` for a share partition. */
   readonly key: string
-  readonly #of: 'group' | 'transaction'
+  readonly #of: keyof typeof KEY_TYPES
   readonly client: Client
   #nodeId: number | null = null
 
-  constructor(client: Client, key: string, options: { of?: 'group' | 'transaction' } = {}) {
+  constructor(client: Client, key: string, options: { of?: keyof typeof KEY_TYPES } = {}) {
     this.client = client
     this.key = key
     this.#of = options.of ?? 'group'
@@ -151,7 +152,7 @@ export class Coordinator {
   }
 
   get #name(): string {
-    return `The coordinator of ${this.#of === 'group' ? 'group' : 'transactional id'} "${this.key}"`
+    return `The coordinator of ${KEY_NAMES[this.#of]} "${this.key}"`
   }
 }
 

@@ -10,6 +10,7 @@ import { assertAtLeast } from '../../support/least-work.ts'
 import { OTTLA, PYTHON, succeed } from '../../support/processes.ts'
 import { runParts, SkipError } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { emergencies, killedReplacement } from './emergencies.ts'
 import { killedCreate, killedRestore, otherFaults } from './faults.ts'
 import { underLoad } from './under-load.ts'
 
@@ -130,6 +131,8 @@ await runParts(
     { name: 'load', run: underLoad },
     { name: 'killed-create', run: killedCreate },
     { name: 'killed-restore', run: killedRestore },
+    { name: 'killed-replacement', run: killedReplacement },
+    { name: 'emergencies', run: emergencies },
     { name: 'faults', run: otherFaults },
     { name: 'kafka', run: fromKafka },
     { name: 'cost', run: cost },

@@ -31,7 +31,7 @@ export class Site implements AsyncDisposable {
   readonly #stack = new AsyncDisposableStack()
   cluster!: BrokerCluster
   #ca!: CertificateAuthority
-  #bootstrap = ''
+  bootstrap = ''
 
   static async start(): Promise<Site> {
     const site = new Site()
@@ -42,10 +42,14 @@ export class Site implements AsyncDisposable {
     return site
   }
 
+  get caFile(): string {
+    return this.#ca.cert
+  }
+
   /** A client of the administrator. */
-  kafka(): Kafka {
+  kafka(clientId = 'admin'): Kafka {
     const sasl = { mechanism: MECHANISM, ...ADMIN } as const
-    return new Kafka({ brokers: this.#bootstrap, ssl: { ca: readFileSync(this.#ca.cert) }, sasl })
+    return new Kafka({ brokers: this.bootstrap, clientId, ssl: { ca: readFileSync(this.#ca.cert) }, sasl })
   }
 
   /** Runs a command to its successful end, and returns its output. */
@@ -55,6 +59,12 @@ export class Site implements AsyncDisposable {
       timeoutMs: COMMAND_MS_MAX,
     })
     return `${output}${errors}`
+  }
+
+  /** Runs a script in which `ottla` is the command, and returns its output. */
+  async shell(user: User, script: string): Promise<string> {
+    const options = { env: this.#env(user), timeoutMs: COMMAND_MS_MAX }
+    return `${(await succeed('sh', ['-c', `ottla() { "$0" "$@"; }; ${script}`, OTTLA], options)).output}`
   }
 
   launch(user: User, line: string): Child {
@@ -85,7 +95,7 @@ export class Site implements AsyncDisposable {
     const args = (id: number) =>
       Object.entries(settingsOf(id)).flatMap(([name, value]) => ['--set', `${name}=${value}`])
     this.cluster = this.#stack.use(await BrokerCluster.start({ brokers: 3, listen: () => null, args }))
-    this.#bootstrap = ports
+    this.bootstrap = ports
       .slice(3)
       .map((port) => `127.0.0.1:${port}`)
       .join(',')
@@ -104,6 +114,6 @@ export class Site implements AsyncDisposable {
   #env(user: User) {
     const config = this.directory.of(`${user}.properties`)
     // A killed restore leaves its scratch directory behind.
-    return { OTTLA_BOOTSTRAP: this.#bootstrap, OTTLA_COMMAND_CONFIG: config, TMPDIR: this.directory.path }
+    return { OTTLA_BOOTSTRAP: this.bootstrap, OTTLA_COMMAND_CONFIG: config, TMPDIR: this.directory.path }
   }
 }

@@ -42,13 +42,18 @@ export async function diskCopies(page: ManualPage): Promise<void> {
 
 export async function restoreTopic(page: ManualPage): Promise<void> {
   await using _broker = await startWithOrders(page, { data: 'data', timestampMs: Date.now() - 2 * DAY_MS })
+  page.mask((lines) => lines.map((line) => line.replace(/billing-\S+\.csv/, 'FILE')))
   await page.shell('ottla topic alter orders --set retention.ms=86400000')
   await page.shell('ottla backup create prod && ottla topic delete orders && ottla backup create prod')
-  await page.run('--topic orders\n')
-  await page.run('--execute')
-  await page.run('ottla consume')
-  await page.shell('echo new | ottla produce orders --partition 0')
-  assert.equal(await page.shell('ottla consume orders --partitions 0'), 'paid\nshipped\nnew\n')
+  await page.shell('ottla topic create orders && echo new | ottla produce orders')
+  await page.run('--topic orders --execute')
+  await page.shell('ottla backup create prod')
+  page.substitute('2027-01-04T14:00Z', '-1d')
+  await page.run('--as orders-1400')
+  await page.run('ottla produce')
+  assert.equal(await page.shell('ottla consume orders --partitions 0'), 'paid\nshipped\nnew\npaid\nshipped\n')
+  await page.shell('ottla group reset-offsets billing --topic orders --to beginning --execute')
+  await page.run('--group billing')
 }
 
 export async function backup(page: ManualPage): Promise<void> {

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { NodeDisk } from '@ottla/base/disk'
 import { SILENT_LOGGER } from '@ottla/base/logging'
 import { Broker } from '@ottla/broker'
-import { type Client, type Isolation, listOffsets, openClient } from '@ottla/client'
+import { type Client, type ClientPorts, type Isolation, listOffsets, openClient } from '@ottla/client'
 import { createTopics, deleteTopics, describeTopics, type NewTopic } from '@ottla/client/admin'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { Fetcher, PartitionPosition } from '@ottla/client/consumer'
@@ -12,10 +12,11 @@ import { Producer } from '@ottla/client/producer'
 import { batchesIn, readRecords } from '@ottla/protocol/records'
 import { TempDirectory } from '../../../../tests/support/temp-directory.ts'
 import { type CreateOptions, createBackup } from '../create.ts'
-import { BackupDirectory, type BackupDisk, chooseBackup } from '../directory.ts'
+import { BackupDirectory, type BackupDisk } from '../directory.ts'
 import { type Backup, partitionsOf, type Settings, segmentPath } from '../manifest.ts'
-import { executeRestore, type RestoreOptions } from '../restore.ts'
-import { interruptedBackup, type PlanOptions, planRestore } from '../restore-plan.ts'
+import { executeRestore } from '../restore/execute.ts'
+import { planRestore } from '../restore/plan.ts'
+import type { RestoreRequest } from '../restore/request.ts'
 import { check } from '../served-backup.ts'
 
 const SETTINGS = {
@@ -73,15 +74,13 @@ export class BackupFixture implements AsyncDisposable {
     return createBackup(client, this.directory, { signal: this.signal, onWarning, ...options })
   }
 
-  async plan(options: Partial<PlanOptions> & { backup?: string } = {}) {
-    const { client, directory, signal } = this
-    const interrupted = await interruptedBackup(client, directory, { signal, ...options })
-    return await planRestore(client, interrupted ?? chooseBackup(directory, options), { signal, ...options })
+  plan(request: RestoreRequest = {}) {
+    return planRestore({ ...this, request })
   }
 
-  async restore(options: Partial<PlanOptions & RestoreOptions> & { backup?: string } = {}): Promise<void> {
-    const { directory, signal } = this
-    assert.deepEqual(await executeRestore(this.client, await this.plan(options), { directory, signal, ...options }), [])
+  async restore(request: RestoreRequest = {}): Promise<void> {
+    const { problems } = await executeRestore({ ...this, request }, await this.plan(request), { quietMs: 0 })
+    assert.deepEqual(problems, [])
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -144,8 +143,8 @@ export async function valuesOf(client: Client, topic: string): Promise<(string |
 type Hook = (api: string) => unknown
 
 /** Opens a client that awaits the hook before each request, so that a test can change the cluster at that moment. */
-export async function hookedClient(bootstrap: string, hook: Hook): Promise<Client> {
-  const client = await openClient({ bootstrap })
+export async function hookedClient(bootstrap: string, hook: Hook, ports: Partial<ClientPorts> = {}): Promise<Client> {
+  const client = await openClient({ bootstrap, ports })
   const hooked = new WeakSet<object>()
   for (const method of ['any', 'to'] as const) {
     const connect = (client.connections[method] as (...values: unknown[]) => Promise<BrokerConnection>).bind(

@@ -1,4 +1,4 @@
-/** Implements the `ottla backup` commands. packages/backup does the work. */
+/** Implements the `ottla backup` commands, except `restore`. packages/backup does the work. */
 import {
   type Backup,
   BackupDirectory,
@@ -7,19 +7,13 @@ import {
   chooseBackup,
   createBackup,
   damageOf,
-  executeRestore,
-  interruptedBackup,
   offsetCountOf,
-  olderTopics,
-  planRestore,
-  type RestorePlan,
   ServedBackup,
   Verifier,
 } from '@ottla/backup'
 import { aborted, printable, randomUuid, systemRandom } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { withConsoleBroker } from '@ottla/server/console-broker'
-import { parseListenAddress, parsePair } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { bytesText, countOf, json, Progress, table } from '../output/output.ts'
@@ -35,15 +29,6 @@ interface CreateOptions extends BrokerOptions, Choice {
   readonly rateLimit?: number
   readonly full?: boolean
   readonly json?: boolean
-}
-
-interface RestoreOptions extends BrokerOptions, Choice {
-  readonly set?: readonly string[]
-  readonly replicationFactor?: number
-  readonly skipGroup?: readonly string[]
-  readonly listen?: string
-  readonly advertise?: string
-  readonly execute?: boolean
 }
 
 const DAMAGE_LINES_MAX = 20
@@ -124,31 +109,6 @@ export async function verify(context: CommandContext, path: string, options: Cho
     )
 }
 
-export async function restore(context: CommandContext, path: string, options: RestoreOptions): Promise<void> {
-  const { signal } = context
-  const settings = Object.fromEntries((options.set ?? []).map(parsePair))
-  const [listen, advertise] = [options.listen, options.advertise].map((text) =>
-    text === undefined ? undefined : parseListenAddress(text),
-  )
-  const directory = directoryAt(path)
-  const chosen = chooseBackup(directory, options)
-  await checkFiles(directory, chosen, { signal, isQuick: true })
-  await using client = await context.openClient(options.bootstrap)
-  const backup = (await interruptedBackup(client, directory, { ...options, signal })) ?? chosen
-  const plan = await planRestore(client, backup, { ...options, settings, signal })
-  await printPlan(context, plan)
-  if (options.backup === undefined) for (const text of olderTopics(directory, backup, options)) warn(context, text)
-  if (options.execute !== true) return await print(context, 'Nothing was restored. To restore, add --execute.\n')
-  const progress = new Progress(context.streams, context.clock)
-  const onProgress = (step: string, share: number) => progress.show(() => `${step}: ${Math.floor(100 * share)} %`)
-  const problems = await executeRestore(client, plan, { directory, listen, advertise, signal, onProgress }).finally(
-    () => progress.clear(),
-  )
-  if (problems.length > 0)
-    throw new CommandError(['The topics were restored, but not everything else:', ...problems].join('\n'))
-  await print(context, `Restored ${contentText(plan)}.\n`)
-}
-
 export async function serve(context: CommandContext, path: string, options: Choice & { port?: number }): Promise<void> {
   const { signal } = context
   const directory = directoryAt(path)
@@ -167,20 +127,8 @@ export async function serve(context: CommandContext, path: string, options: Choi
   })
 }
 
-function directoryAt(path: string): BackupDirectory {
+export function directoryAt(path: string): BackupDirectory {
   return new BackupDirectory(new NodeDisk(), path)
-}
-
-async function printPlan(context: CommandContext, { backup, topics, groups, acls, quotas, warnings }: RestorePlan) {
-  const rows = topics.map(({ stored, replicationFactor }) => topicSummaryOf({ ...stored, replicationFactor }))
-  await print(context, `Backup: ${backup.id}\n${topicTable(rows)}`)
-  await printLines(context, [
-    ...(groups.length > 0 ? [`Groups: ${groups.map(({ groupId }) => groupId).join(', ')}`] : []),
-    ...(acls.length + quotas.length > 0
-      ? [`Access: ${countOf(acls.length, 'ACL')}, ${countOf(quotas.length, 'quota')}`]
-      : []),
-  ])
-  for (const warning of warnings) warn(context, warning)
 }
 
 function isPartial(backup: Backup): boolean {
@@ -221,20 +169,20 @@ function topicSummaryOf(topic: Backup['topics'][number]) {
   }
 }
 
-function topicTable(topics: readonly ReturnType<typeof topicSummaryOf>[]): string {
+export function topicTable(topics: readonly ReturnType<typeof topicSummaryOf>[]): string {
   const rows = topics.map((one) => [one.name, one.partitions, one.replicationFactor, one.offsets, bytesText(one.bytes)])
   return table(['TOPIC', 'PARTITIONS', 'REPLICATION', 'OFFSETS', 'SIZE'], rows)
 }
 
-function contentText({ topics, groups, acls, quotas }: Backup | RestorePlan): string {
+function contentText({ topics, groups, acls, quotas }: Backup): string {
   const access = [countOf(acls.length, 'ACL'), countOf(quotas.length, 'quota')].filter((text) => !text.startsWith('0 '))
   return [countOf(topics.length, 'topic'), countOf(groups.length, 'group'), ...access].join(', ')
 }
 
-async function printLines(context: CommandContext, lines: readonly string[]): Promise<void> {
+export async function printLines(context: CommandContext, lines: readonly string[]): Promise<void> {
   await print(context, lines.map((line) => `${printable(line)}\n`).join(''))
 }
 
-function warn(context: CommandContext, message: string): void {
+export function warn(context: CommandContext, message: string): void {
   context.streams.writeError(`Warning: ${printable(message)}\n`)
 }

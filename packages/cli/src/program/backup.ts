@@ -1,15 +1,8 @@
 /** Defines the `ottla backup` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import { parseRate } from '../arguments/arguments.ts'
-import {
-  addSetOption,
-  brokerCommand,
-  brokerGroup,
-  collect,
-  REPLICAS_MAX,
-  type Runner,
-  wholeUpTo,
-} from './command-options.ts'
+import { addRestore } from './backup-restore.ts'
+import { brokerCommand, brokerGroup, collect, type Runner, wholeUpTo } from './command-options.ts'
 
 const KEEP_MAX = 1_000_000
 const PORT_MAX = 65_535
@@ -19,11 +12,6 @@ Copies the topics with their settings, the groups' offsets, the schemas, ACLs an
 Apache Kafka. It needs only read permissions. Later runs copy only what is new, and share the rest by hard links. If a partition
 cannot be read, the backup is marked as partial, and the exit code is not 0. In a PATTERN, * matches any text. See
 docs/operate/backup.md.`
-
-const RESTORE_HELP = `
-Restores topics with their offsets, settings and replication, and the offsets of their groups. Without --topic, it restores all
-topics, and also the ACLs and quotas. The topics must not exist, and their consumers must be stopped. The brokers fetch the records
-from this machine, with TLS and a one-time password. After an interruption, run the same command again.`
 
 const SERVE_HELP = `
 Starts a read-only broker on 127.0.0.1, with the console and the schema registry, until you press Ctrl-C. Give its address to
@@ -48,24 +36,10 @@ export function addBackup(program: Command, run: Runner): void {
   offline('verify', 'check every file of the backups against its checksum')
     .option('--backup <id>', 'only this backup')
     .action((directory, options) => run(async (context) => (await load()).verify(context, directory, options)))
-  addSetOption(
-    choosing(brokerCommand(backup, 'restore <directory>', 'restore topics from a backup')),
-    'override a setting of the restored topics',
+  addRestore(
+    choosing(brokerCommand(backup, 'restore <directory>', 'restore topics, offsets or schemas from a backup')),
+    run,
   )
-    .option(
-      '--replication-factor <count>',
-      'replicas of each partition (default: as in the backup)',
-      wholeUpTo(REPLICAS_MAX, 1),
-    )
-    .option('--skip-group <pattern>', 'do not restore the offsets of these groups; may be repeated', collect)
-    .option(
-      '--listen <host:port>',
-      'where this machine serves the backup (default: a free port, on its address towards the brokers)',
-    )
-    .option('--advertise <host:port>', 'the address to which the brokers connect, if it differs')
-    .option('--execute', 'restore; without it, only show the plan')
-    .addHelpText('after', RESTORE_HELP)
-    .action((directory, options) => run(async (context) => (await load()).restore(context, directory, options)))
   choosing(offline('serve', 'serve a backup read-only, to the console and to clients'))
     .option('--port <port>', 'the port (default: a free one)', wholeUpTo(PORT_MAX, 0))
     .addHelpText('after', SERVE_HELP)

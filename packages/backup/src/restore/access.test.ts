@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { alterQuotas, createAcls, deleteAcls, listAcls, listQuotas } from '@ottla/client/admin'
+import { aclOf, aclText, OPEN_AUTHORIZER } from '@ottla/client/testing/two-brokers.ts'
+import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { type Target, withSite } from '../testing/restore-site.ts'
+import { lockedOut } from './access.ts'
+
+const aclsOf = (text: string) =>
+  text
+    .split(', ')
+    .filter(Boolean)
+    .map((one) => (one.endsWith('…') ? { ...aclOf(one.slice(0, -1)), patternType: 'prefixed' as const } : aclOf(one)))
+
+for (const [added, present, isOpen, locked] of [
+  ['x allow read topic *', '', true, 'own other'],
+  ['x allow read topic *', '', false, ''],
+  ['x allow read topic *', 'y allow read topic own, y allow read group other', true, 'other'],
+  ['x allow read topic own, x allow read topic ot, x allow read group *', '', true, 'own'],
+  ['x allow read topic ot…', '', true, 'other'],
+  ['x allow read topic own, x deny read topic own', 'y allow read topic *', false, 'own'],
+] as const) {
+  test(`"${added}" after "${present}" in ${isOpen ? 'an open' : 'a closed'} cluster locks: ${locked}`, () => {
+    const resources = ['own', 'other'].map((resourceName) => ({ resourceType: 'topic', resourceName }) as const)
+    const found = lockedOut(resources, { added: aclsOf(added), present: aclsOf(present), isOpen })
+    assert.equal(found.map(({ resourceName }) => resourceName).join(' '), locked)
+  })
+}
+
+const textOf = async ({ client }: Target) => (await listAcls(client)).map(aclText).sort().join(', ')
+const ACLS = 'ANONYMOUS allow all group *, ANONYMOUS allow all topic *'
+
+test(
+  "ACLs that would lock out a cluster's own clients need a choice, and an empty cluster gets them",
+  withSite(async (site) => {
+    await site.createTopic('a')
+    await site.send('a', [{ value: 'x' }])
+    await site.setOffsets('g', 'a', [0])
+    await createAcls(site.client, aclsOf(ACLS))
+    await alterQuotas(
+      site.client,
+      ['ann', 'bob'].map((user) => ({ entity: { user }, values: { producer_byte_rate: 1000 } })),
+    )
+    await site.backUp()
+    const staging = await site.otherCluster(OPEN_AUTHORIZER)
+    assert.deepEqual((await staging.plan()).findings.obstacles, [])
+    await staging.createTopic('own')
+    await staging.setOffsets('g', 'own', [0])
+    await staging.setOffsets('mine', 'own', [0])
+    await assert.rejects(staging.restore(), /clients from: topic own, group mine, group \*\. .*add --acls skip$/)
+    assert.deepEqual((await staging.plan({ topic: ['a'] })).acls, [])
+    await alterQuotas(staging.client, [{ entity: { user: 'ann' }, values: { producer_byte_rate: 5 } }])
+    await staging.restore({ acls: 'skip' })
+    const rates = (await listQuotas(staging.client)).map(({ values }) => values.get('producer_byte_rate'))
+    assert.deepEqual([await textOf(staging), rates], ['', [5, 1000]])
+    assert.match((await staging.restore({ acls: 'restore' })).findings.warnings.join(), /would lock out/)
+    assert.equal(await textOf(staging), ACLS)
+    const closed = await site.otherCluster({
+      ...OPEN_AUTHORIZER,
+      'allow.everyone.if.no.acl.found': 'false',
+      'super.users': 'User:ANONYMOUS',
+    })
+    await closed.createTopic('own')
+    assert.deepEqual((await closed.plan()).findings.obstacles, [])
+  }),
+)
+
+test(
+  'the plan warns of revoked ACLs and of a cluster without an authorizer, and a rejected ACL is reported',
+  withSite(async (site) => {
+    const [revoked, kept] = aclsOf('former allow read topic x, shop allow read topic x')
+    await createAcls(site.client, [revoked!, kept!])
+    await site.backUp()
+    assert.deepEqual((await site.plan()).findings.warnings, [])
+    await deleteAcls(site.client, [revoked!])
+    assert.match((await site.plan()).findings.warnings.join(), /^This adds ACLs of User:former that were deleted/)
+    const { acls, findings } = await (await site.otherCluster()).plan()
+    assert.deepEqual(
+      [acls, findings.warnings],
+      [[], ['The ACLs are not restored, because this cluster has no authorizer.class.name']],
+    )
+    site.faults.once(CreateAcls, async () => ({ results: [{ errorCode: 42, errorMessage: 'No' }] }))
+    assert.match((await site.execute({})).problems.join(), /No/)
+    site.faults.on(CreateAcls, async () => ({ results: [{ errorCode: 7, errorMessage: 'Later' }] }))
+    await assert.rejects(site.execute({}), /Later/)
+  }),
+)

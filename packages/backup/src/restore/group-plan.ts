@@ -1,0 +1,153 @@
+/** Decides which offsets a restore gives to which groups. A group may repeat records afterwards, but skips none. */
+import { describeGroups, groupPositions, listGroups, matchesAny } from '@ottla/client/admin'
+import { type Backup, type GroupBackup, type GroupOffset, repeatableCountOf } from '../manifest.ts'
+import { isSelected, listed } from '../selection.ts'
+import { allOf } from '../source.ts'
+import { type Cluster, offsetsOf, presentTopics } from './cluster.ts'
+import { historyOf } from './existing.ts'
+import type { Findings, RestoreContext, RestoreRequest } from './request.ts'
+import { logsOf } from './stored-log.ts'
+import type { ChosenTopic } from './topic-plan.ts'
+
+export interface PlannedGroup extends GroupBackup {
+  /** The offsets that the restore replaces. Only `--group` replaces any. */
+  readonly present: readonly Pick<GroupOffset, 'topic' | 'partition' | 'offset'>[]
+}
+
+type Ends = readonly { readonly endOffset: number }[]
+
+export interface GroupSources {
+  readonly backup: Pick<Backup, 'groups'>
+  /** The logs of the restored topics, by name. */
+  readonly logs: ReadonlyMap<string, Ends>
+  /** The groups that have read a recreated topic, with their offsets there. */
+  readonly readers: readonly GroupBackup[]
+}
+
+/** Returns the groups of the restored topics. An offset beyond the cut of `--until` becomes the end of the partition. */
+export function groupsOfTopics({ backup, logs, readers }: GroupSources, request: RestoreRequest): PlannedGroup[] {
+  if (request.as !== undefined) return []
+  const groups = new Map<string, GroupBackup>()
+  for (const group of backup.groups) {
+    const offsets = group.offsets
+      .filter(({ topic }) => logs.has(topic))
+      .map((row) => ({ ...row, offset: Math.min(row.offset, logs.get(row.topic)![row.partition]!.endOffset) }))
+    // The group of a queue has the name of its topic, and has no offsets before its first worker.
+    if (request.topic === undefined || offsets.length > 0 || logs.has(group.groupId))
+      groups.set(group.groupId, { ...group, offsets })
+  }
+  // Without an offset, such a group might start at the end, and skip the appended records.
+  for (const reader of readers) {
+    const group = groups.get(reader.groupId) ?? { ...reader, settings: {}, offsets: [] }
+    const ends = [...new Set(reader.offsets.map(({ topic }) => topic))].flatMap((topic) =>
+      logs.get(topic)!.map(({ endOffset: offset }, partition) => ({ topic, partition, offset, metadata: '' })),
+    )
+    const lacking = ends.filter(
+      (end) => !group.offsets.some((row) => row.topic === end.topic && row.partition === end.partition),
+    )
+    groups.set(reader.groupId, { ...group, offsets: [...group.offsets, ...lacking] })
+  }
+  return [...groups.values()]
+    .filter(({ groupId }) => !matchesAny(request.skipGroup ?? [], groupId))
+    .map((group) => ({ ...group, present: [] }))
+}
+
+/** Returns the groups with offsets in the recreated topics, also in those that an interrupted restore has saved. */
+export async function readersOf(cluster: Cluster, topics: readonly ChosenTopic[]): Promise<GroupBackup[]> {
+  const { client, signal } = cluster
+  const replaced = topics.filter(({ replacement }) => replacement !== null)
+  if (replaced.length === 0) return []
+  const read = async ({ groupId, type }: { groupId: string; type: string }): Promise<GroupBackup> => {
+    return {
+      groupId,
+      isShare: type === 'share',
+      settings: {},
+      offsets: await groupPositions(client, groupId, { signal }),
+    }
+  }
+  const saved = await Array.fromAsync(replaced, ({ replacement }) => replacement!.saved.read())
+  const groups = [
+    ...(await allOf(await listGroups(client, { signal }), read, signal)),
+    ...saved.flat().flatMap((one) => one.groups),
+  ]
+  return groups
+    .map((group) => ({
+      ...group,
+      offsets: group.offsets.filter(({ topic }) => replaced.some(({ name }) => name === topic)),
+    }))
+    .filter(({ offsets }) => offsets.length > 0)
+}
+
+/** Returns the groups that `--group` names, with their offsets in the selected topics. */
+export function namedGroups({ groups }: Pick<Backup, 'groups'>, request: RestoreRequest): GroupBackup[] {
+  return groups
+    .filter(({ groupId }) => matchesAny(request.group ?? [], groupId) && !matchesAny(request.skipGroup ?? [], groupId))
+    .map((group) => ({ ...group, offsets: group.offsets.filter(({ topic }) => isSelected(request, topic)) }))
+    .filter(({ offsets }) => offsets.length > 0)
+}
+
+/** Plans `--group`. An offset is restored only into a topic that has the history of the backup. */
+export async function planNamedGroups(
+  context: RestoreContext,
+  backup: Backup,
+  findings: Findings,
+): Promise<PlannedGroup[]> {
+  const { client, directory, request, signal } = context
+  const groups = namedGroups(backup, request)
+  const names = new Set(groups.flatMap(({ offsets }) => offsets.map(({ topic }) => topic)))
+  const topics = await presentTopics(context, [...names])
+  const ranges = new Map<string, { starts: number[]; ends: number[] }>()
+  for (const stored of backup.topics.filter(({ name }) => topics.has(name))) {
+    const present = topics.get(stored.name)!
+    if ((await historyOf(context, { stored, logs: logsOf(directory, backup.id, stored), present })) === 'none') continue
+    const starts = await offsetsOf(context, present, { at: 'beginning' })
+    ranges.set(stored.name, { starts, ends: await offsetsOf(context, present, { at: 'end' }) })
+  }
+  const fits = ({ topic, partition, offset }: GroupOffset) => offset <= (ranges.get(topic)?.ends[partition] ?? -1)
+  const unfit = new Set(groups.flatMap(({ offsets }) => offsets.filter((row) => !fits(row)).map(({ topic }) => topic)))
+  if (unfit.size > 0) {
+    const remedy = 'Restore such a topic with --topic instead of --group, or leave it out with --exclude'
+    findings.obstacles.push(
+      `The offsets of the backup refer to other records in these topics, which were deleted, recreated or truncated: ${listed([...unfit])}. ${remedy}`,
+    )
+  }
+  const plan = async (group: GroupBackup): Promise<PlannedGroup> => {
+    // A consumer whose offset is out of range would apply `auto.offset.reset`, which skips all records by default.
+    const offsets = group.offsets
+      .filter(fits)
+      .map((row) => ({ ...row, offset: Math.max(row.offset, ranges.get(row.topic)!.starts[row.partition]!) }))
+    return { ...group, offsets, present: await groupPositions(client, group.groupId, { signal }) }
+  }
+  return await allOf(groups, plan, signal)
+}
+
+/** Adds an obstacle for running groups, and a warning for each queue whose finished jobs the backup does not know. */
+export async function checkGroups(
+  { client, request, signal }: RestoreContext,
+  { groups, logs }: { readonly groups: readonly PlannedGroup[]; readonly logs: GroupSources['logs'] },
+  findings: Findings,
+): Promise<void> {
+  const isRunning = async ({ groupId, offsets }: GroupBackup): Promise<string[]> =>
+    offsets.length > 0 && (await hasMembers({ client, signal }, groupId)) ? [groupId] : []
+  const running = (await allOf(groups, isRunning, signal)).flat()
+  if (running.length > 0) {
+    const skipping = ', or they may skip records. To restore without the offsets of a group, add --skip-group GROUP'
+    const advice = `Stop the consumers first${request.group === undefined ? skipping : ''}`
+    findings.obstacles.push(
+      `A restore never moves a running group, and these have members: ${listed(running)}. ${advice}`,
+    )
+  }
+  for (const { groupId, offsets } of groups.filter(({ isShare }) => isShare)) {
+    const count = offsets.reduce((sum, row) => sum + repeatableCountOf(row, logs.get(row.topic)![row.partition]!), 0)
+    if (count > 0)
+      findings.warnings.push(
+        `Up to ${count} finished jobs of ${groupId} may run again, because the backup's source could not tell which are finished`,
+      )
+  }
+}
+
+export async function hasMembers({ client, signal }: Cluster, groupId: string): Promise<boolean> {
+  const { error, members } = (await describeGroups(client, [groupId], { signal }))[0]!
+  if (error !== null && error.error !== 'GROUP_ID_NOT_FOUND') throw error
+  return members.length > 0
+}

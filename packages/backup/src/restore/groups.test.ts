@@ -1,0 +1,148 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DAY_MS } from '@ottla/base/time'
+import { Coordinator, formats } from '@ottla/client'
+import { listShareOffsets } from '@ottla/client/admin'
+import { Kafka } from '@ottla/client/kafka'
+import { countJobs } from '@ottla/client/queue'
+import { FIRST } from '@ottla/client/testing/two-brokers.ts'
+import { type Backup, encodeFinished, encodeManifest, finishedOf, type GroupBackup } from '../manifest.ts'
+import { type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
+import { alterSettings } from './cluster.ts'
+import { finishedWithin } from './groups.ts'
+
+function rewriteGroups(
+  { directory, disk }: RestoreSite,
+  id: string,
+  change: (group: GroupBackup) => GroupBackup,
+): void {
+  const backup = directory.read(id) as Backup
+  disk.replaceFile(`/backups/${id}/manifest.json`, encodeManifest({ ...backup, groups: backup.groups.map(change) }))
+}
+
+/** Adds the jobs, and works until the last one has run. Returns those that ran. */
+async function work({ client, time }: RestoreSite, jobs: readonly string[]): Promise<string[]> {
+  await using kafka = new Kafka({ brokers: FIRST, ports: client.ports })
+  const queue = kafka.queue('mails', { value: formats.text, partitions: 1 })
+  for (const job of jobs) await queue.add(job, { delayMs: job === 'reminder' ? DAY_MS : 0 })
+  const ran: string[] = []
+  void queue.work(({ value }) => void ran.push(value!))
+  while (!ran.includes(jobs.at(-1)!)) await time.sleep(500)
+  await time.sleep(2000)
+  return ran
+}
+
+async function deleteQueue(site: RestoreSite): Promise<void> {
+  for (const name of (await site.contents()).split(' ')) await site.deleteTopic(name)
+}
+
+test(
+  'a restored queue repeats no finished job, keeps a delayed one, and counts no other',
+  withSite(async (site) => {
+    await work(site, ['first', 'reminder', 'a', 'b'])
+    const before = await countJobs(site.client, 'mails')
+    await site.backUp()
+    const settings = await site.settings('mails')
+    const [copy] = (await site.plan({ topic: ['mails'], as: 'copy' })).topics
+    assert.equal(copy!.settings['retention.share.group'], undefined)
+    await deleteQueue(site)
+    assert.deepEqual([(await site.restore()).findings.warnings, await site.settings('mails')], [[], settings])
+    assert.deepEqual(await countJobs(site.client, 'mails'), { ...before, delayed: null, waiting: 1, dead: 0 })
+    assert.deepEqual(await work(site, ['last']), ['last'])
+    site.time.jumpWall(DAY_MS)
+    assert.deepEqual((await work(site, ['tomorrow'])).sort(), ['reminder', 'tomorrow'])
+  }),
+)
+
+test(
+  'the plan counts the jobs that may run again, if the source could not tell which are finished',
+  withSite(async (site) => {
+    await work(site, ['first', 'reminder', 'a', 'b'])
+    await site.setOffsets('plain', 'mails', [0])
+    rewriteGroups(site, await site.backUp(), (group) => ({
+      ...group,
+      offsets: group.offsets.map(({ finished: _, ...row }) => ({ ...row, lag: 1 })),
+    }))
+    await deleteQueue(site)
+    assert.match(
+      (await site.restore()).findings.warnings.join(),
+      /^Up to 2 finished jobs of mails may run again[^,]*,[^,]*$/,
+    )
+    assert.deepEqual(await work(site, ['last']), ['a', 'b', 'last'])
+  }),
+)
+
+test(
+  '--group restores any number of finished ranges, in each partition',
+  withSite(async (site) => {
+    await site.createTopic('a')
+    await using client = await site.application()
+    await using kafka = new Kafka({ brokers: FIRST, ports: client.ports })
+    await (await kafka.producer()).sendBatch('a', Array(20_004).fill({ partition: 1, value: '' }))
+    await site.setOffsets('jobs', 'a', [0, 0], { share: true })
+    const ranges = Array.from({ length: 10_001 }, (_, index) => ({ first: 2 * index + 1, last: 2 * index + 1 }))
+    const offsets = [[], ranges].map((some, partition) => ({
+      topic: 'a',
+      partition,
+      offset: 0,
+      metadata: '',
+      finished: encodeFinished(some),
+    }))
+    rewriteGroups(site, await site.backUp(), (group) => ({ ...group, offsets }))
+    await site.restore({ group: ['jobs'] })
+    const rows = await listShareOffsets(new Coordinator(site.client, 'jobs'), { withFinished: true })
+    const { finished, lag } = rows!.find(({ partition }) => partition === 1)!
+    assert.deepEqual([finishedOf({ ...offsets[1]!, finished: finished!.toString('base64') }), lag], [ranges, 10_003])
+  }),
+)
+
+test('finished offsets are kept only between the offset and the cut', () => {
+  const finished = encodeFinished(
+    [
+      [1, 1],
+      [3, 4],
+      [6, 6],
+      [8, 9],
+      [11, 12],
+    ].map(([first, last]) => ({ first: first!, last: last! })),
+  )
+  const within = finishedWithin(
+    { topic: 'a', partition: 0, offset: 4, metadata: '', finished },
+    new Map([['a', [{ endOffset: 9 }]]]),
+  )
+  assert.deepEqual(
+    within.map(({ first, last }) => `${first}-${last}`),
+    ['4-4', '6-6', '8-8'],
+  )
+})
+
+test(
+  'a group keeps its own settings, and an invalid one is reported',
+  withSite(async (site) => {
+    const resource = { type: 'group', name: 'jobs' } as const
+    await alterSettings(site, resource, {
+      'share.auto.offset.reset': 'earliest',
+      'share.isolation.level': 'read_committed',
+    })
+    rewriteGroups(site, await site.backUp(), (group) => ({ ...group, settings: { unknown: '1', ...group.settings } }))
+    await alterSettings(site, resource, { 'share.auto.offset.reset': 'latest', 'share.isolation.level': null })
+    assert.match((await site.execute({})).problems.join(), /^unknown=1 of the group jobs was not restored/)
+    const settings = { 'share.auto.offset.reset': 'latest', 'share.isolation.level': 'read_committed' }
+    assert.deepEqual(await site.settings('jobs', 'group'), settings)
+  }),
+)
+
+test(
+  'a group that starts during the restore is reported with its offsets',
+  withSite(async (site) => {
+    await site.fill('b')
+    await site.createTopic('a', { partitions: 1 })
+    await site.send('a', recordsOf('x y'))
+    await site.setOffsets('g', 'a', [1])
+    await site.backUp()
+    await site.deleteTopic('a')
+    const { problems } = await site.execute({ topic: ['a'] }, { meanwhile: () => site.join('g', 'b') })
+    assert.match(problems.join(), /^The group g has started during the restore.*--from-file FILE --execute":\na,0,1$/)
+    assert.equal(await site.values('a'), 'x y')
+  }),
+)

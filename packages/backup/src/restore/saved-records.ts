@@ -1,0 +1,147 @@
+/**
+ * Stores what a restore replaces. The records of a recreated topic are saved as ordinary backups:
+ *
+ *     .saved/TOPIC-HASH/ID/         one for each attempt. HASH identifies the cluster, and the topic that is restored
+ *     .saved/GROUP-TIME.csv         the offsets that `--group` has replaced
+ *
+ * A backup appears by one rename, and the topic is deleted only after that. TOPIC-HASH is removed when the restored topic
+ * has its records, so after a crash the next restore of that topic finds them.
+ */
+import { dirname, join, resolve } from 'node:path'
+import { crc32 } from 'node:zlib'
+import { errorMessageOf } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { formatIsoTime } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { createBackup } from '../create.ts'
+import { BackupDirectory, type BackupDisk } from '../directory.ts'
+import { type Backup, damageOf, type GroupOffset, SCHEMAS_TOPIC, type TopicDefinition } from '../manifest.ts'
+import { checkFiles } from '../verification.ts'
+import type { BackupContext, RestoreContext } from './request.ts'
+import { logsOf, type StoredLog } from './stored-log.ts'
+
+/** Leaves space for a suffix in a file name of 255 bytes. */
+const NAME_LENGTH_MAX = 200
+
+export interface SavedTopic {
+  readonly topicId: string
+  readonly logs: readonly StoredLog[]
+  /** The groups that had offsets in it. */
+  readonly groups: Backup['groups']
+}
+
+export class SavedRecords {
+  readonly #directory: BackupDirectory
+  readonly #topic: string
+  readonly #signal: AbortSignal
+
+  /** `stored` is the topic in the backup that is restored, and `clusterId` is that of the target. */
+  constructor(context: BackupContext, { stored, clusterId }: { stored: TopicDefinition; clusterId: string | null }) {
+    const hash = crc32([clusterId, stored.name, stored.topicId].join()).toString(16)
+    const path = join(savedPathOf(context), `${stored.name.slice(0, NAME_LENGTH_MAX)}-${hash}`)
+    this.#directory = new BackupDirectory(context.directory.disk, path)
+    this.#topic = stored.name
+    this.#signal = context.signal
+  }
+
+  get path(): string {
+    return this.#directory.path
+  }
+
+  get isEmpty(): boolean {
+    return this.#ids().length === 0
+  }
+
+  /** Returns the last state of each topic that was saved, the earliest topic first. Rejects if one is damaged. */
+  async read(): Promise<SavedTopic[]> {
+    const saved = new Map<string, SavedTopic>()
+    for (const id of this.#ids()) {
+      const backup = this.#directory.read(id)
+      if (backup instanceof Error) throw backup
+      await checkFiles(this.#directory, backup, { signal: this.#signal })
+      for (const topic of backup.topics) {
+        const { topicId } = topic
+        saved.set(topicId, { topicId, logs: logsOf(this.#directory, id, topic), groups: backup.groups })
+      }
+    }
+    return [...saved.values()]
+  }
+
+  /** Saves the present topic, and resolves when the files are durable. */
+  async add(client: Client): Promise<void> {
+    const options = { topic: [this.#topic], exclude: [SCHEMAS_TOPIC], signal: this.#signal, onWarning() {} }
+    const { backup } = await createBackup(client, this.#directory, options).catch(withAdvice)
+    syncParents(this.#directory.disk, this.path)
+    const [damage] = damageOf({ topics: backup.topics })
+    if (damage !== undefined) throw new Error(`Cannot save ${damage}. To restore beside that topic, add --as NAME`)
+  }
+
+  /** Whether no other topic than this one was saved. */
+  hasOnly(topicId: string): boolean {
+    const backups = this.#ids().map((id) => this.#directory.read(id))
+    return backups.every(
+      (backup) => !(backup instanceof Error) && backup.topics.every((one) => one.topicId === topicId),
+    )
+  }
+
+  async remove(): Promise<void> {
+    if (this.isEmpty) return
+    // Without the rename, a crash could leave a backup that lacks files.
+    const { disk, path } = this.#directory
+    await disk.removeTree(`${path}.removed`)
+    disk.rename(path, `${path}.removed`)
+    disk.syncDirectory(dirname(path))
+    await disk.removeTree(`${path}.removed`)
+  }
+
+  #ids(): string[] {
+    return this.#directory.disk.exists(this.path) ? this.#directory.ids() : []
+  }
+}
+
+/** Writes a file for `ottla group reset-offsets --from-file`, and returns its path. */
+export function saveOffsets(
+  context: RestoreContext,
+  { groupId, offsets }: { readonly groupId: string; readonly offsets: readonly OffsetRow[] },
+): string {
+  const { disk } = context.directory
+  const time = formatIsoTime(context.client.ports.clock.wallMs())
+  const name = `${groupId.slice(0, NAME_LENGTH_MAX)}-${crc32(groupId).toString(16)}-${time}`.replace(/[^\w.-]/g, '-')
+  const path = join(savedPathOf(context), `${name}.csv`)
+  try {
+    disk.makeDirectory(savedPathOf(context))
+    disk.replaceFile(path, Buffer.from(`${offsetLines(offsets).join('\n')}\n`))
+    syncParents(disk, savedPathOf(context))
+  } catch (error) {
+    withAdvice(error)
+  }
+  return path
+}
+
+type OffsetRow = Pick<GroupOffset, 'topic' | 'partition' | 'offset'>
+
+export function offsetLines(offsets: readonly OffsetRow[]): string[] {
+  return offsets.map(({ topic, partition, offset }) => `${topic},${partition},${offset}`)
+}
+
+function savedPathOf({ directory, request }: BackupContext): string {
+  return request.saveTo ?? join(directory.path, '.saved')
+}
+
+/** The directory and its parents may be new, and a power failure must not take their names. */
+function syncParents(disk: BackupDisk, path: string): void {
+  for (let at = resolve(path); at !== dirname(at); at = dirname(at)) {
+    try {
+      disk.syncDirectory(dirname(at))
+    } catch (error) {
+      // This command has not created a directory that it may not read.
+      if (!(error instanceof DiskError && error.code === 'EACCES')) throw error
+    }
+  }
+}
+
+function withAdvice(error: unknown): never {
+  if (!(error instanceof DiskError)) throw error
+  const advice = 'The restore saves what it replaces. Choose a directory for that with --save-to DIRECTORY'
+  throw new Error(`${errorMessageOf(error)}\n${advice}`, { cause: error })
+}

@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { SILENT_LOGGER } from '@ottla/base/logging'
+import { RegistryStore } from '@ottla/registry/store'
+import { hidden, live } from '@ottla/registry/testing/entries.ts'
+import { type RestoreSite, type Target, withSite } from '../testing/restore-site.ts'
+
+type Entry = ReturnType<typeof hidden>
+
+async function store({ client }: Target, ...entries: Entry[]): Promise<void> {
+  await using registry = new RegistryStore({ client, logger: SILENT_LOGGER })
+  await registry.change(() => ({ entries, result: null }), { signal: new AbortController().signal })
+}
+
+/** Such as `a-value:10 b:(20)`, where the second version is soft-deleted. */
+async function contentOf({ client }: Target): Promise<string> {
+  await using registry = new RegistryStore({ client, logger: SILENT_LOGGER })
+  const state = await registry.read()
+  const versions = [...state.subjects()].sort().flatMap((subject) => state.versionsOf(subject))
+  return versions.map(({ subject, schema: { id }, isDeleted }) => `${subject}:${isDeleted ? `(${id})` : id}`).join(' ')
+}
+
+const removed = (subject: string, version: number): Entry => ({ kind: 'version', subject, version, value: null })
+
+/** The topic a uses the ids 10 and 20, but only one subject is named after it. */
+async function backedUp(site: RestoreSite): Promise<string> {
+  await store(site, live('a-value', 1), live('Order', 2), live('unused', 3))
+  await site.createTopic('a')
+  await site.send('a', [{ value: Buffer.of(0, 0, 0, 0, 20, 1), timestampMs: 1 }])
+  return await site.backUp()
+}
+
+test(
+  'a topic brings its schemas, and a whole cluster gets the topic _schemas',
+  withSite(async (site) => {
+    await backedUp(site)
+    const staging = await site.otherCluster()
+    await staging.restore({ topic: ['a'] })
+    assert.equal(await contentOf(staging), 'Order:20 a-value:10')
+    const empty = await site.otherCluster()
+    const { topics, schemas } = await empty.restore({ untilMs: 2, replicationFactor: 1 })
+    assert.deepEqual([topics.length, schemas, await contentOf(empty)], [2, null, 'Order:20 a-value:10 unused:30'])
+    await site.deleteTopic('a')
+    assert.equal((await site.plan({ topic: ['a'] })).schemas, null)
+  }),
+)
+
+test(
+  '--subject takes the last backup with the subject, and _schemas adds to a live registry',
+  withSite(async (site) => {
+    const id = await backedUp(site)
+    await store(site, removed('a-value', 1), hidden('Order', 2), removed('unused', 3), live('newer', 4))
+    await site.backUp()
+    assert.equal((await site.restore({ subject: ['a-*', 'Order'] })).backup.id, id)
+    assert.equal(await contentOf(site), 'Order:20 a-value:10 newer:40')
+    await assert.rejects(
+      site.plan({ subject: ['Order', 'typo'] }),
+      /No backup in \/backups has the subject Order and the subject typo/,
+    )
+    assert.deepEqual((await site.plan({ topic: ['_schemas'], as: 'copy', backup: id })).schemas, null)
+    await site.restore({ topic: ['_schemas'], backup: id })
+    assert.equal(await contentOf(site), 'Order:20 a-value:10 newer:40 unused:30')
+  }),
+)
+
+test(
+  'an id that means another schema stops the restore, unless the schemas get a context or are left out',
+  withSite(async (site) => {
+    await backedUp(site)
+    const staging = await site.otherCluster()
+    const own = live('own', 2)
+    const clashing = { ...own, value: { isDeleted: false, schema: { ...own.value!.schema, text: '{}' } } }
+    await assert.rejects(
+      staging.restore({ topic: ['a'] }, { meanwhile: () => store(staging, clashing) }),
+      /id 20 of Order/,
+    )
+    const { findings } = await staging.plan()
+    assert.match(
+      findings.obstacles.join(),
+      /these mean other schemas: id 20 of Order\. .*--schema-context NAME.*--exclude _schemas$/,
+    )
+    assert.deepEqual([await staging.contents(), await contentOf(staging)], ['_schemas', 'own:20'])
+    await staging.restore({ topic: ['a'], as: 'raw', exclude: ['_schemas'] })
+    assert.equal(await contentOf(staging), 'own:20')
+    await staging.restore({ schemaContext: 'prod' })
+    assert.equal(await contentOf(staging), ':.prod:Order:20 :.prod:a-value:10 :.prod:unused:30 own:20')
+    const { topics } = await (await site.otherCluster()).plan({ schemaContext: 'prod' })
+    assert.deepEqual(
+      topics.map(({ name }) => name),
+      ['a'],
+    )
+  }),
+)

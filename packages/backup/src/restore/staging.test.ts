@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { StoredLogs } from '../testing/stored-logs.ts'
+import { Staging } from './staging.ts'
+import { recordsFrom, type StoredLog } from './stored-log.ts'
+import { cutAt } from './time-cut.ts'
+
+const logs = new StoredLogs()
+const OPTIONS = { topic: 'a', isCompacted: false, partitioner: 'crc32' } as const
+const savedOf = (...topics: string[][]) =>
+  topics.map((partitions) => ({ topicId: '', groups: [], logs: partitions.map((text) => logs.of(text)) }))
+const boundsOf = ({ segments, endOffset }: StoredLog) =>
+  `${segments.map((one) => `${one.baseOffset}-${one.endOffset}`).join(' ')} to ${endOffset}`
+
+test('the committed saved records follow the backup, the earliest topic first, and leave no file behind', async () => {
+  let staged: StoredLog[]
+  {
+    await using staging = new Staging(logs)
+    const saved = savedOf(['k=c@7 1:k=aborted 1- l=d', 'e'], ['l=@8 k=f'])
+    staged = await staging.stage([logs.of('k=a'), logs.of('x | l=b'), logs.of('')], { ...OPTIONS, saved })
+    const texts = await Array.fromAsync(staged, (log) => logs.text(log))
+    assert.deepEqual(texts, ['0:a 1:c 2:f', '0:x 1:b 2:d 3:e 4:null', ''])
+    assert.deepEqual(staged.map(boundsOf), ['0-1 1-3 to 3', '0-1 1-2 2-5 to 5', ' to 0'])
+    const [first] = await Array.fromAsync(recordsFrom(staged[0]!, 1, logs))
+    assert.deepEqual([`${first!.key}`, first!.timestamp], ['k', 7])
+  }
+  assert.equal(logs.disk.exists(staged[0]!.segments[1]!.path), false)
+})
+
+test('a shortened batch gets a segment that begins where the one before it ends', async () => {
+  await using staging = new Staging(logs)
+  const cut = async (text: string, startOffset = 0) => (await cutAt(logs.of(text, { startOffset }), 5, logs)).log
+  const cuts = [await cut('a@1 . b@1,c@5'), await cut('a@1,b@1,c@5', 1), await cut('a,b,c@5', 2)]
+  const staged = await staging.stage(cuts, { ...OPTIONS, saved: savedOf(['x', 'y', 'z']) })
+  assert.deepEqual(await Array.fromAsync(staged, (log) => logs.text(log)), ['0:a 2:b 3:x', '1:b 2:y', '2:z'])
+  assert.deepEqual(staged.map(boundsOf), ['0-1 1-4 to 4', '0-3 to 3', '2-3 to 3'])
+})
+
+test('many saved records fill several batches and segments', async () => {
+  await using staging = new Staging(logs, { segmentBytesMax: 20_000 })
+  const values = Array.from({ length: 5 }, (_, index) => `${index}`.padEnd(10_000, 'x'))
+  const [log] = await staging.stage([logs.of('')], { ...OPTIONS, saved: savedOf([values.join(' ')]) })
+  assert.equal(boundsOf(log!), '0-2 2-4 4-5 to 5')
+  assert.equal(await logs.text(log!), values.map((value, offset) => `${offset}:${value}`).join(' '))
+})

@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { StoredLogs, textOf } from '../testing/stored-logs.ts'
+import { firstRecordOf, hasRecords, holds, recordsFrom } from './stored-log.ts'
+
+const logs = new StoredLogs()
+
+test('only the records of committed transactions are read, whatever follows them', async () => {
+  assert.equal(await logs.text(logs.of('1:a 2:b c | 2- 1+ 1:d 2:e | 1- 2+ _ 1:f g')), '0:a 2:c 6:e 11:g')
+  assert.equal(await logs.text(logs.of('1:a 1+ 1:b 1+ 1:c 1-')), '0:a 2:b')
+  assert.equal(await logs.text(logs.of('1:a,b 1- 1:c,d 1+', { startOffset: 4 })), '4:d')
+})
+
+test('a read begins at any offset, and ends with the part of a file that belongs to the log', async () => {
+  const log = logs.of('a,b c | 1:d 1- e,f')
+  const from = async (offset: number, some = log) => textOf(await Array.fromAsync(recordsFrom(some, offset, logs)))
+  assert.deepEqual(await Array.fromAsync([1, 2, 3, 6, 7], (offset) => from(offset)), [
+    '1:b 2:c 3:d 5:e 6:f',
+    '2:c 3:d 5:e 6:f',
+    '3:d 5:e 6:f',
+    '6:f',
+    '',
+  ])
+  assert.equal(await from(0, { ...log, endOffset: 2, segments: [{ ...log.segments[0]!, endOffset: 2 }] }), '0:a 1:b')
+  await assert.rejects(recordsFrom(log, 0, { ...logs, signal: AbortSignal.abort(new Error('Stop')) }).next(), /Stop/)
+})
+
+test('a log of markers, empty batches and deleted records has no records', async () => {
+  const empty = [logs.of(''), logs.of('_ 1+'), logs.of('a,b', { startOffset: 2 })]
+  assert.equal(await hasRecords(empty, logs), false)
+  assert.equal(await hasRecords([...empty, logs.of('_ a')], logs), true)
+})
+
+test('a record is held only with its offset, producer, timestamp, key and value', async () => {
+  const record = (await firstRecordOf(logs.of('x 1:k=a@5', { startOffset: 1 }), logs))!
+  const others = ['. . 1:k=a@5', '. 2:k=a@5', '. 1:k=a@6', '. 1:l=a@5', '. 1:a@5', '. 1:k=b@5', '. 1:k=@5', 'x']
+  for (const text of others) assert.equal(await holds(logs.of(text), record, logs), false, text)
+  assert.equal(await holds(logs.of('y | 1:k=a@5,z'), record, logs), true)
+  const tombstone = logs.of('k=')
+  assert.equal(await holds(tombstone, (await firstRecordOf(tombstone, logs))!, logs), true)
+})

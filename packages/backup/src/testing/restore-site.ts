@@ -1,0 +1,176 @@
+/** Clusters in fake time, and an operator's machine that restores into them from a simulated disk. */
+import assert from 'node:assert/strict'
+import { getOrInsert, seededRandom } from '@ottla/base'
+import { SILENT_LOGGER } from '@ottla/base/logging'
+import type { Network } from '@ottla/base/network'
+import { Broker } from '@ottla/broker'
+import { type Client, openClient } from '@ottla/client'
+import {
+  alterGroupOffsets,
+  createTopics,
+  deleteTopics,
+  groupPositions,
+  listConfigResources,
+  listTopics,
+} from '@ottla/client/admin'
+import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
+import { FIRST } from '@ottla/client/testing/two-brokers.ts'
+import { MemoryStore, StoreView } from '@ottla/metadata/memory'
+// Simulated time does not wait for a lazily loaded module.
+import '@ottla/broker/testing/linked-clusters.ts'
+import type { Settings } from '../manifest.ts'
+import { overridesOf } from '../restore/cluster.ts'
+import { type ExecuteOptions, executeRestore } from '../restore/execute.ts'
+import { planRestore, type RestorePlan } from '../restore/plan.ts'
+import type { RestoreRequest } from '../restore/request.ts'
+import { check } from '../served-backup.ts'
+import { hookedClient, rowsOf } from './backup-fixture.ts'
+import { type SimulatedBackups, withBackups } from './simulated-backups.ts'
+
+export type RestoreSite = ReturnType<typeof siteOf>
+export type Target = ReturnType<typeof targetOf>
+
+export interface CommandOptions extends ExecuteOptions {
+  /** Awaited before each request of the execution. If it throws, so does the request. */
+  readonly hook?: (api: string) => unknown
+  /** Runs between the plan and its execution. */
+  readonly meanwhile?: (plan: RestorePlan) => unknown
+  readonly signal?: AbortSignal
+}
+
+/** Returns the body of a test. */
+export function withSite(scenario: (site: RestoreSite) => Promise<void>): ReturnType<typeof withBackups> {
+  return withBackups(async (backups) => {
+    await using stack = new AsyncDisposableStack()
+    await scenario(siteOf(backups, stack))
+  })
+}
+
+/** Returns a hook that fails the `count`th request of this API, and all later requests, as if the command had died. */
+export function dyingAt(api: string, count = 1): (api: string) => void {
+  let seen = 0
+  return (name) => {
+    if (name === api) seen++
+    if (seen >= count) throw new Error('Killed')
+  }
+}
+
+function siteOf(backups: SimulatedBackups, stack: AsyncDisposableStack) {
+  let count = 0
+  return {
+    ...backups,
+    ...targetOf(backups, { client: backups.client, bootstrap: FIRST }),
+    /** Makes a backup in a second of its own, and returns its id. */
+    async backUp(options: Parameters<SimulatedBackups['create']>[0] = {}): Promise<string> {
+      await backups.time.sleep(1000)
+      return (await backups.create(options)).backup.id
+    },
+    /** Starts an empty cluster with one broker. */
+    async otherCluster(more: Settings = {}): Promise<Target> {
+      const host = `staging${count++}`
+      const settings = { 'offsets.topic.num.partitions': '1', 'transaction.state.log.num.partitions': '1', ...more }
+      const ports = { ...portsOf(backups, host), logger: SILENT_LOGGER }
+      const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', host, port: 9092, settings, ports }))
+      const client = stack.use(await openClient({ bootstrap, ports: portsOf(backups, `${host}-client`) }))
+      return targetOf(backups, { client, bootstrap })
+    },
+  }
+}
+
+function portsOf({ time, network, client }: SimulatedBackups, host: string) {
+  const random = seededRandom(client.ports.random.below(2 ** 30))
+  const joined = network.join(host)
+  // The network in memory has no TLS. The tests with real sockets cover that.
+  const plain: Network = {
+    listen: ({ tls: _, ...options }) => joined.listen(options),
+    connect: (options) => joined.connect(options),
+  }
+  return { clock: time, timers: time, random, network: plain }
+}
+
+/** A served backup starts its broker twice on one directory. */
+function servingPorts(ports: ReturnType<typeof portsOf>) {
+  const stores = new Map<string, MemoryStore>()
+  const openStore = async (path: string) =>
+    Object.assign(new StoreView(getOrInsert(stores, path, () => new MemoryStore())), { isShared: false })
+  return { ...ports, openStore, openFileSender: undefined }
+}
+
+function targetOf(backups: SimulatedBackups, { client, bootstrap }: { client: Client; bootstrap: string }) {
+  const { directory } = backups
+  const command = async (request: RestoreRequest, options: CommandOptions | null) => {
+    const ports = portsOf(backups, 'operator')
+    let hook: CommandOptions['hook']
+    await using own = await hookedClient(bootstrap, async (api) => void (await hook?.(api)), ports)
+    const listen = { host: 'operator', port: 9092 }
+    const signal = options?.signal ?? backups.signal
+    const context = { client: own, directory, request: { listen, ...request }, signal, ports: servingPorts(ports) }
+    const plan = await planRestore(context)
+    if (options === null) return { plan, problems: [], savedOffsets: new Map<string, string>() }
+    await options.meanwhile?.(plan)
+    hook = options.hook
+    return { plan, ...(await executeRestore(context, plan, options)) }
+  }
+  const application = (clientId = 'shop') => openClient({ bootstrap, clientId, ports: portsOf(backups, clientId) })
+  return {
+    client,
+    application,
+    plan: async (request: RestoreRequest = {}) => (await command(request, null)).plan,
+    execute: (request: RestoreRequest, options: CommandOptions = {}) => command(request, options),
+    async restore(request: RestoreRequest = {}, options: CommandOptions = {}): Promise<RestorePlan> {
+      const { plan, problems } = await command(request, options)
+      assert.deepEqual([problems, await listConfigResources(client, 'link')], [[], []])
+      return plan
+    },
+    async createTopic(name: string, { partitions = 2, configs = {} as Settings } = {}): Promise<void> {
+      check(await createTopics(client, [{ name, partitions, configs }]))
+    },
+    async deleteTopic(name: string): Promise<void> {
+      check(await deleteTopics(client, [name]))
+    },
+    /** Sends each record in a batch of its own, with a new client, which creates a missing topic. */
+    async send(topic: string, records: readonly ProducerRecord[], options: ProducerOptions = {}): Promise<void> {
+      await using own = await application()
+      await using producer = new Producer(own, options)
+      for (const record of records) await producer.send(topic, record)
+    },
+    /** Returns the committed values of each partition, such as `a b | c`. */
+    async values(topic: string): Promise<string> {
+      const partitions = Map.groupBy(await rowsOf(client, topic), ({ partition }) => partition)
+      return Array.from(partitions.values(), (rows) => rows.map(({ value }) => `${value}`).join(' ')).join(' | ')
+    },
+    rows: (topic: string) => rowsOf(client, topic),
+    async setOffsets(group: string, topic: string, offsets: readonly number[], { share = false } = {}): Promise<void> {
+      const rows = offsets.map((offset, partition) => ({ topic, partition, offset }))
+      check(await alterGroupOffsets(client, group, { offsets: rows, share }))
+    },
+    /** Such as `a0=1 a1=2`. */
+    async offsets(group: string): Promise<string> {
+      const rows = await groupPositions(client, group, {})
+      return rows
+        .map(({ topic, partition, offset }) => `${topic}${partition}=${offset}`)
+        .sort()
+        .join(' ')
+    },
+    settings: (name: string, type: 'topic' | 'group' = 'topic') =>
+      overridesOf({ client, signal: backups.signal }, { type, name }),
+    /** The topics and the links. */
+    async contents(): Promise<string> {
+      const topics = (await listTopics(client)).flatMap(({ name, isInternal }) => (isInternal ? [] : [name]))
+      return [...topics.sort(), ...(await listConfigResources(client, 'link'))].join(' ')
+    },
+  }
+}
+
+/** Parses records such as `0:a 1:b@2000 k=v k=`: a partition or a key, the value or none, and a timestamp. */
+export function recordsOf(text: string): ProducerRecord[] {
+  return text.split(' ').map((word) => {
+    const [, partition, key, value, timestamp] = /^(?:(\d+):)?(?:([\w-]+)=)?([\w-]*)(?:@(\d+))?$/.exec(word)!
+    return {
+      ...(partition !== undefined && { partition: Number(partition) }),
+      ...(timestamp !== undefined && { timestampMs: Number(timestamp) }),
+      key: key ?? null,
+      value: value || null,
+    }
+  })
+}
