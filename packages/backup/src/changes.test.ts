@@ -191,3 +191,32 @@ test(
     assert.equal((await site.create()).newBytes, bytesOf(backup.topics) / 3)
   }),
 )
+
+test(
+  'the deletion of the only topic that is being copied delays the run only briefly',
+  withBackups(async (site) => {
+    await site.fill('a')
+    beforeCopy(site, () => deleteTopics(site.client, ['a']))
+    const startMs = site.time.monotonicMs()
+    assert.deepEqual((await site.create()).backup.topics, [])
+    assert.ok(site.time.monotonicMs() - startMs < 10_000)
+  }),
+)
+
+test(
+  'a run reports what was deleted since the last one, and a file system without hard links, and --full shares nothing',
+  withBackups(async ({ client, fill, create, disk, warnings }) => {
+    await fill('a', 'b', 'c')
+    const { id } = (await create()).backup
+    await deleteRecords(client, [{ topic: 'a', partition: 1, beforeOffset: 1 }])
+    await deleteTopics(client, ['b'])
+    disk.failNext({ operation: 'create', path: `/backups/.incomplete/${segmentPath('c-0', 0)}`, code: 'EPERM' })
+    assert.deepEqual((await create()).notes.slice(0, -1), [
+      `Truncated at the start, by retention or delete-records, since the backup ${id}: a`,
+      `Deleted since the backup ${id}: b`,
+    ])
+    assert.match(warnings.join(), /does not support hard links/)
+    const { backup, newBytes } = await create({ full: true })
+    assert.equal(newBytes, bytesOf(backup.topics))
+  }),
+)

@@ -98,7 +98,6 @@ export async function createBackup(
     acls,
     quotas,
   }
-  options.signal.throwIfAborted()
   directory.publish(backup)
   const { removed, spared } = await directory.prune(options.keep ?? Number.POSITIVE_INFINITY)
   for (const sentence of spared) options.onWarning(sentence)

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { statSync } from 'node:fs'
 import { test } from 'node:test'
-import { DiskError } from '@ottla/base/disk'
+import { DiskError, NodeDisk } from '@ottla/base/disk'
+import { TempDirectory } from '../../../tests/support/temp-directory.ts'
 import { BackupDirectory, chooseBackup } from './directory.ts'
 import type { Backup } from './manifest.ts'
 import { SimulatedDisk } from './testing/simulated-backups.ts'
@@ -55,6 +57,8 @@ test('a backup takes the name of its directory, and an unreadable manifest is no
   assert.match(`${directory.read(FIRST)}`, /manifest.json is missing$/)
   directory.disk.failNext({ operation: 'read', code: 'EIO' })
   assert.equal((directory.read(SECOND) as DiskError).code, 'EIO')
+  directory.disk.replaceFile(`/backups/${FIRST}/manifest.json`, Buffer.from('x'))
+  assert.match(`${directory.read(FIRST)}`, /manifest.json is damaged: it is not JSON$/)
 })
 
 test('a run removes what a killed one has left, and releases the lock however it ends', async () => {
@@ -118,6 +122,7 @@ test('a reader protects only its backup, until it ends or dies', async () => {
   assert.deepEqual([removed, spared.length], [[third], 2])
   await reading[Symbol.asyncDispose]()
   assert.ok(!namesIn(directory).join().includes(`.reading-${first}`))
+  await directory.beginReading(first!, 'a')[Symbol.asyncDispose]()
   assert.deepEqual((await directory.prune(1)).removed, [first])
   directory.disk.killProcess()
   await directory.prune(1)
@@ -147,5 +152,16 @@ test('the chosen backup is the named one, or the newest that has the topics', as
   assert.throws(() => choose({ topic: ['b', 'c'] }), /No backup in \/backups has the topic b: see/)
   assert.throws(() => choose({ topic: ['c'], backup: old }), new RegExp(`The backup ${old} lacks the topic c: see`))
   directory.disk.remove(`${directory.pathOf(newest)}/manifest.json`)
-  assert.throws(() => choose({ topic: ['b'] }), /is missing. Choose another backup/)
+  assert.throws(() => choose({ topic: ['b'] }), {
+    message: /is missing. Choose another backup/,
+    cause: directory.read(newest),
+  })
+})
+
+test('only the owner can open the lock, so that no other user can block the backups', {
+  skip: process.platform === 'win32',
+}, async () => {
+  using temporary = new TempDirectory('locked')
+  await using _writing = await new BackupDirectory(new NodeDisk(), temporary.path).beginWriting()
+  assert.equal(statSync(temporary.of('.lock')).mode & 0o777, 0o600)
 })

@@ -99,3 +99,12 @@ test(
     assert.deepEqual(await progressOf(site), ['1 ?, 3 may repeat', '0 ?, 4 may repeat'])
   }),
 )
+
+test('the lag stays while the offset does, also at the end of an empty partition', () => {
+  const topic = { name: 't', partitions: [{ startOffset: 0, endOffset: 0 }] } as unknown as TopicBackup
+  const groups = [{ groupId: 'g', isShare: true, settings: {}, offsets: [{ ...rowOf('0 ?'), lag: 0 }] }]
+  assert.deepEqual(
+    withinTopics(groups, [topic], () => false),
+    groups,
+  )
+})

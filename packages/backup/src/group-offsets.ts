@@ -33,7 +33,7 @@ export function withinTopics(
 function within(row: GroupOffset, stored: PartitionBackup): GroupOffset {
   const { startOffset, endOffset, damage } = stored
   const finished = finishedOf(row)
-  const reached = Math.max(row.offset, (finished?.at(-1)?.last ?? -1) + 1)
+  const reached = (finished?.at(-1)?.last ?? row.offset - 1) + 1
   // Progress beyond the end belongs to records that the cluster has lost, so it says nothing about the others.
   if (reached > endOffset && damage === undefined) return rewound(row, stored)
   const offset = Math.min(Math.max(row.offset, startOffset), endOffset)

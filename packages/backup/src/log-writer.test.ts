@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Disk } from '@ottla/base/disk'
-import { batchBaseOffset, batchesIn, batchLeaderEpoch, checkCrc } from '@ottla/protocol/records'
+import { batchBaseOffset, batchesIn, batchLeaderEpoch, checkCrc, sealCrc } from '@ottla/protocol/records'
 import { LogWriter } from './log-writer.ts'
 import { SimulatedDisk } from './testing/simulated-backups.ts'
 import { batchAt } from './testing/written-backups.ts'
@@ -19,6 +19,13 @@ function filesOn(disk: Disk): string {
     .list('/t-0')
     .map(({ name }) => textOf(name))
     .join('; ')
+}
+
+function widened(batch: Buffer): Buffer {
+  const lastOffsetDeltaAt = 23
+  batch.writeInt32BE(MAX, lastOffsetDeltaAt)
+  sealCrc(batch, 0)
+  return batch
 }
 
 function start(startOffset = 0) {
@@ -45,6 +52,7 @@ for (const [name, startOffset, batches, files] of [
     [batchAt(2 * MAX + 5)],
     `0: ${MAX - 1}; ${MAX}: ${2 * MAX - 1}; ${2 * MAX}: ${2 * MAX + 5}`,
   ],
+  ['a batch that is wider than a segment needs no bridge', 0, [widened(batchAt(0))], '0: 0'],
   ['a bridge ends before its batch', 0, [batchAt(MAX - 1, { count: 3 })], `0: ${MAX - 2}; ${MAX - 1}: ${MAX - 1}`],
 ] as const) {
   test(`${name}, and is durable`, async () => {

@@ -4,6 +4,7 @@ import { crc32 } from 'node:zlib'
 import {
   type Backup,
   bytesOf,
+  damageOf,
   decodeManifest,
   encodeManifest,
   offsetCountOf,
@@ -60,4 +61,12 @@ test("a topic's own setting precedes the inherited one", () => {
 
 test('no job may repeat if more are unfinished than the backup has', () => {
   assert.equal(repeatableCountOf({ topic: 'a', partition: 0, metadata: '', offset: 2, lag: 9 }, { endOffset: 5 }), 0)
+})
+
+test('a damaged partition or group makes a backup partial, in a format that 1.1.0 refuses', () => {
+  const topics = [{ name: 'a', partitions: [{}, { damage: 'Corrupt' }] }] as unknown as TopicBackup[]
+  const partial = { ...BACKUP, topics, groupDamage: ['Some groups'] }
+  assert.deepEqual([damageOf(BACKUP), damageOf(partial)], [[], ['a-1: Corrupt', 'Some groups']])
+  assert.match(`${encodeManifest(partial)}`, /^{"format":2,/)
+  assert.deepEqual(decodeManifest(encodeManifest(partial)), partial)
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk'
 import type { PartitionBackup } from './manifest.ts'
 import { PartitionCopy } from './partition-copy.ts'
 import { SimulatedDisk } from './testing/simulated-backups.ts'
@@ -151,4 +152,33 @@ test('a later pass continues the copy, checks its last batch only after a doubt,
   await copy.take(batchAt(2))
   copy[Symbol.dispose]()
   assert.equal(disk.openFiles, 0)
+})
+
+test('an unchanged log is linked, and copied only if the link is refused', async () => {
+  const previous = await copyOf([0, 1])
+  const { disk } = previous
+  const share = async (path: string) => {
+    using copy = new PartitionCopy({ disk, path, topic: 't', partition: 0, previous })
+    assert.deepEqual(
+      [copy.hasGaps, copy.begin({ startOffset: 0, endOffset: 2 }, { isCompacted: false }), copy.lastEpoch],
+      [false, 1, -1],
+    )
+    assert.equal(await copy.take(batchAt(1)), true)
+    const { segments } = await copy.finish()
+    assert.deepEqual([segments[0]!.crc32, copy.writtenBytes], [previous.stored.segments[0]!.crc32, 0])
+    return copy.lacksHardLinks
+  }
+  assert.equal(await share('/linked'), false)
+  disk.link = () => {
+    throw new DiskError('Operation not permitted', 'EPERM')
+  }
+  assert.equal(await share('/copied'), true)
+})
+
+test('an equal batch at another offset does not continue a copy', async () => {
+  const previous = await copyOf([0])
+  using copy = new PartitionCopy({ disk: previous.disk, path: '/next', topic: 't', partition: 0, previous })
+  copy.begin({ startOffset: 0, endOffset: 6 }, { isCompacted: true })
+  assert.equal(await copy.take(batchAt(5, { timestampMs: 0 })), false)
+  assert.equal(await copy.take(batchAt(5)), true)
 })

@@ -44,11 +44,11 @@ export class PartitionCopy implements Disposable {
   #lastBatch: PartitionBackup['lastBatch']
   /** Null if this run copies the partition from its start. */
   #fullCopyBytes: number | null
-  #isCompacted = false
+  #isCompacted!: boolean
   /** Whether the next batch must be `#lastBatch`, to prove that the cluster's log continues this copy. */
   #isUnproven = true
   /** The bounds to start again with, if the proof fails. */
-  #bounds: OffsetBounds = { startOffset: 0, endOffset: 0 }
+  #bounds!: OffsetBounds
   startOffset: number
   /** The cluster's leader epoch of the last batch, with which a fetch detects a truncation (KIP-320). */
   lastEpoch = -1

@@ -5,6 +5,7 @@ import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records'
 import type { Backup } from './manifest.ts'
 import { schemaIdsIn, schemaIdsOf } from './schema-ids.ts'
 import { withBackups } from './testing/simulated-backups.ts'
+import { batchAt } from './testing/written-backups.ts'
 
 const GUID = 'ab'.repeat(16)
 const withId = (id: number) => Buffer.from([0, 0, 0, id >> 8, id & 255, 7])
@@ -61,3 +62,7 @@ test(
     await assert.rejects(idsOf(backup, { signal: AbortSignal.abort(new Error('Stopped')) }), /Stopped/)
   }),
 )
+
+test('an error that is not about the records is passed on', () => {
+  assert.throws(() => schemaIdsIn(Object.assign(batchAt(0), { subarray: () => assert.fail('A bug') })), /A bug/)
+})

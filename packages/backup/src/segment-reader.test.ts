@@ -26,3 +26,20 @@ test('an incomplete or malformed batch is an error', async () => {
   for (const rest of [batchOf(10).subarray(0, 1), batchOf(10).subarray(0, 70), Buffer.alloc(99)])
     await assert.rejects(read(batchOf(10), rest), /segment is damaged/)
 })
+
+test('a file is opened only for reading, in chunks of at most 1 MiB, and not read beyond a malformed batch', async (t) => {
+  const disk = new MemoryDisk()
+  disk.replaceFile('/segment', Buffer.alloc(2.5 * 1024 * 1024))
+  const open = disk.open.bind(disk)
+  const reads: number[] = []
+  t.mock.method(disk, 'open', (...values: Parameters<typeof open>) => {
+    const file = open(...values)
+    assert.throws(() => file.write(Buffer.alloc(1), 0))
+    const read = file.read.bind(file)
+    return Object.assign(file, {
+      read: (into: Buffer, position: number) => reads.push(into.length) && read(into, position),
+    })
+  })
+  await assert.rejects(Array.fromAsync(batchesOf(disk, '/segment')), /segment is damaged/)
+  assert.deepEqual(reads, [1024 * 1024])
+})

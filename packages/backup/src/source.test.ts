@@ -4,7 +4,7 @@ import { alterQuotas, createAcls, createTopics, incrementalAlterConfigs } from '
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import { setError } from '@ottla/client/testing/intercepts.ts'
 import { aclOf, aclText } from '@ottla/client/testing/two-brokers.ts'
-import { ProtocolError } from '@ottla/protocol'
+import { errorCode, ProtocolError } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
@@ -149,7 +149,12 @@ test(
     await deny('describeConfigs topic a')
     await assert.rejects(readTopics(client, { signal }), { error: 'TOPIC_AUTHORIZATION_FAILED' })
     await deny('describe cluster')
-    await assert.rejects(readAcls(client, { signal }), /lacks Describe on the cluster/)
+    await assert.rejects(
+      readAcls(client, { signal }),
+      (error: Error) => /lacks Describe on the cluster/.test(error.message) && error.cause instanceof ProtocolError,
+    )
+    faults.once(DescribeAcls, async (_, send) => ({ ...(await send()), errorCode: errorCode('SECURITY_DISABLED') }))
+    assert.deepEqual(await readAcls(client, { signal }), [])
     faults.reject(DescribeAcls)
     await assert.rejects(readAcls(client, { signal }), /planted/)
   }),

@@ -21,7 +21,7 @@ export class Verifier {
   readonly #directory: BackupDirectory
   readonly #options: VerifierOptions
   /** The checksums of the files that were read, by `NodeDisk.fileId`. */
-  readonly #checksums = new Map<string, number>()
+  readonly #checksums = new Map<string | null, number>()
   #bytes = 0
 
   constructor(directory: BackupDirectory, options: VerifierOptions) {
@@ -58,7 +58,7 @@ export class Verifier {
   async #checksumOf(path: string): Promise<number> {
     const { disk } = this.#directory
     const fileId = disk.fileId(path)
-    const known = fileId === null ? undefined : this.#checksums.get(fileId)
+    const known = this.#checksums.get(fileId)
     if (known !== undefined) return known
     let checksum = 0
     for await (const chunk of chunksOf(disk, path)) {

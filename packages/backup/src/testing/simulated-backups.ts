@@ -8,6 +8,11 @@ import { type CreateOptions, createBackup } from '../create.ts'
 import { BackupDirectory, type BackupDisk } from '../directory.ts'
 import { type Backup, partitionsOf } from '../manifest.ts'
 
+/** Delays an operation without a timer, so that a caller that does not await it gets ahead of it. */
+async function later(): Promise<void> {
+  for (let turn = 0; turn < 50; turn++) await null
+}
+
 export class SimulatedDisk extends MemoryDisk implements BackupDisk {
   readonly #open = new Set<BlockingDiskFile>()
 
@@ -22,8 +27,20 @@ export class SimulatedDisk extends MemoryDisk implements BackupDisk {
   override open(...values: Parameters<MemoryDisk['open']>): BlockingDiskFile {
     const file = super.open(...values)
     const close = file.close.bind(file)
+    const sync = file.sync.bind(file)
     this.#open.add(file)
-    return Object.assign(file, { close: () => void (this.#open.delete(file) && close()) })
+    return Object.assign(file, {
+      close: () => void (this.#open.delete(file) && close()),
+      sync: () => later().then(sync),
+    })
+  }
+
+  override syncNames(path: string): Promise<void> {
+    return later().then(() => super.syncNames(path))
+  }
+
+  override removeTree(path: string): Promise<void> {
+    return later().then(() => super.removeTree(path))
   }
 
   /** As with a hard link, the content is durable at once, and the name only when its directory has been fsynced. */
