@@ -98,6 +98,21 @@ test('requests on a connection that the member has given up change nothing', asy
   assert.equal(await member.acknowledge([0, 3, ACCEPT]), 'NONE')
 })
 
+test('a session that is not numbered accepts requests on another connection', async () => {
+  const { fixture, a } = await holding()
+  await a.acknowledge([0, 3, RELEASE])
+  await fixture.consumer('gateway').fetch()
+  assert.equal(await Object.assign(fixture.consumer('gateway'), { epoch: 1 }).acknowledge([0, 3, ACCEPT]), 'NONE')
+})
+
+test('a session whose connection has closed before its first request ends at once', async () => {
+  const { fixture } = await holding()
+  const late = fixture.consumer('late')
+  await late.die()
+  await late.fetch({ sessionNumber: 1 })
+  assert.equal(fixture.shares.sessions.count, 2)
+})
+
 test('a stopping broker waits for no member', async () => {
   const { fixture, a, b } = await holding()
   await a.die()

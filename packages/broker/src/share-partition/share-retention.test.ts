@@ -9,6 +9,7 @@ import { partitionRules } from '../partition/topic-rules.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
 import { ACCEPT, ShareFixture, TOPIC } from '../testing/share-fixture.ts'
+import { InFlightRecords } from './in-flight-records.ts'
 import { RecordCopier } from './record-copies.ts'
 
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
@@ -98,7 +99,7 @@ test('unread, locked and due records are neither deleted nor moved', async () =>
 
 test('a copy keeps the content, the due time and the first position of its record', async () => {
   const fixture = await open({ 'share.delivery.delay.ms': `${YEAR_MS}` })
-  await fixture.produce({ count: 1, timestampsMs: [fixture.time.wallMs()] })
+  await fixture.produce({ count: 1, timestampsMs: [fixture.time.wallMs()], headers: [[{ key: 'job', value: '-1' }]] })
   const { key, value, createdMs } = await fixture.read(0)
   for (const offset of [2, 4]) {
     await fixture.add(1)
@@ -179,6 +180,80 @@ test('a record that becomes due while it is moved is delivered once, even if the
   await fixture.publish({ ...LEADER, replicas: [1, 2], partitionEpoch: 2 })
   await fixture.time.run(100)
   assert.deepEqual([await fixture.work(), fixture.deletions[0]], [[0], 2])
+})
+
+test('only idle records that are not due are locked for a move, a limited number at a time', () => {
+  const ranges = [
+    { first: 0, last: 9, dueMs: 101 },
+    { first: 10, last: 19, dueMs: 100 },
+    { first: 20, last: 29, dueMs: 101 },
+  ]
+  const batches = [
+    { firstOffset: 2, lastOffset: 3, deliveryState: 0, deliveryCount: 1 },
+    { firstOffset: 5, lastOffset: 5, deliveryState: 2, deliveryCount: 1 },
+  ]
+  const records = new InFlightRecords({ startOffset: 0, batches }, { index: { endOffset: 30, rangeSize: 64, ranges } })
+  const lock = (recordsMax: number) =>
+    records.lockDelayed(100, { endOffset: 25, recordsMax }).map(({ first, last }) => `${first}-${last}`)
+  assert.deepEqual([lock(5), lock(3), lock(9), lock(9)], [['0-1', '4-4', '6-7'], ['8-9', '20-20'], ['21-24'], []])
+  assert.equal(records.counts.locked, 12)
+  records.verify()
+})
+
+/** Starts to move the offsets 0 and 1, one batch each. The first copy waits for a follower. */
+async function moving() {
+  const fixture = await open()
+  await fixture.add(YEAR_MS, YEAR_MS, 0, 0)
+  await fixture.work()
+  fixture.configureRules({ 'max.message.bytes': '200' })
+  await fixture.publish({ ...LEADER, replicas: [1, 2], isr: [1, 2], partitionEpoch: 1 })
+  await fixture.expire()
+  assert.equal(fixture.partition.logEndOffset, 5)
+  return fixture
+}
+
+test('no further record is copied if the original of a copy cannot be archived', async () => {
+  const fixture = await moving()
+  fixture.states.error = 'COORDINATOR_NOT_AVAILABLE'
+  await fixture.publish({ ...LEADER, replicas: [1, 2], partitionEpoch: 2 })
+  await fixture.time.run(100)
+  assert.deepEqual([fixture.partition.logEndOffset, fixture.deletions], [5, []])
+})
+
+test('a waiting member gets the records of a failed move at once', async () => {
+  const fixture = await moving()
+  fixture.time.jumpWall(YEAR_MS)
+  const waiting = fixture.consumer('a').send({ maxWaitMs: 600_000 })
+  const { responses } = await fixture.time.until(waiting, { withinMs: 121_000 })
+  assert.deepEqual(responses[0]!.partitions[0]!.acquiredRecords, [{ firstOffset: 0, lastOffset: 1, deliveryCount: 1 }])
+})
+
+test('a report that arrives during a move is handled afterwards, unless its rules have changed', async () => {
+  for (const isChanged of [false, true]) {
+    const fixture = await open()
+    await fixture.add(0, 0, YEAR_MS, 0)
+    await fixture.work()
+    const writing = deferred<void>()
+    fixture.states.held = writing.promise
+    await fixture.expire(1)
+    await fixture.expire(4)
+    if (isChanged) fixture.configureRules({ 'retention.share.group': '' })
+    writing.resolve()
+    await fixture.time.run(100)
+    assert.deepEqual([fixture.deletions, fixture.partition.logEndOffset], isChanged ? [[], 4] : [[1, 4], 5])
+  }
+})
+
+test('nothing happens while the state cannot be loaded', async () => {
+  const fixture = await open()
+  await fixture.add(0, 0)
+  await fixture.work()
+  fixture.states.error = 'COORDINATOR_NOT_AVAILABLE'
+  await fixture.expire()
+  assert.deepEqual(
+    [fixture.deletions, fixture.source.parts.logger.lines.filter(({ level }) => level === 'warn')],
+    [[], []],
+  )
 })
 
 test('each job is delivered once, and only finished records are deleted', async () => {

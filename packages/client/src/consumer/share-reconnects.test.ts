@@ -129,6 +129,54 @@ for (const noticeMs of [0, 1_500]) {
 }
 
 test(
+  'a member that cannot reconnect leaves without waiting for the grace period',
+  onTwoBrokers(async (cluster) => {
+    const { join, disconnect } = await setUp(cluster)
+    const consumer = join(8)
+    await cluster.time.sleep(2_000)
+    const [outage, startMs] = [disconnect(10_000), cluster.time.monotonicMs()]
+    await consumer.close()
+    assert.ok(cluster.time.monotonicMs() - startMs < 1_000)
+    await outage
+  }),
+)
+
+test(
+  'a busy member sends a request each second, and none if the broker keeps no locks',
+  onTwoBrokers(async (cluster) => {
+    const { join } = await setUp(cluster)
+    for (const [sessionNumber, expected] of [
+      [1, 10],
+      [0, 0],
+    ] as const) {
+      cluster.faults.on(ShareFetch, (request, send) => send({ ...request, sessionNumber }))
+      await using _consumer = join(8)
+      await cluster.time.sleep(2_500)
+      let count = 0
+      cluster.faults.on(ShareAcknowledge, (_, send) => send().finally(() => count++))
+      await cluster.time.sleep(5_000)
+      assert.equal(count, expected)
+    }
+  }),
+)
+
+test(
+  'a member that has long had no answer still gets the time to reconnect',
+  onTwoBrokers(async (cluster) => {
+    const { join, lost } = await setUp(cluster)
+    await using _consumer = join(8)
+    await cluster.time.sleep(2_000)
+    cluster.faults.once(ShareAcknowledge, async () => {
+      await cluster.time.sleep(8_000)
+      cluster.faults.once(ShareFetch, (_, send) => cluster.time.sleep(500).then(() => send()))
+      throw new ConnectionClosedError('The connection was reset')
+    })
+    await cluster.time.sleep(12_000)
+    assert.equal(lost(), '')
+  }),
+)
+
+test(
   'the handlers of a stopped broker are aborted without waiting for the grace period',
   onTwoBrokers(async (cluster) => {
     const { join, lost } = await setUp(cluster)
@@ -143,7 +191,7 @@ test(
 test(
   'a handler is aborted if the broker has not kept its lock',
   onTwoBrokers(async (cluster) => {
-    const { join, reset, lost } = await setUp(cluster)
+    const { join, reset, lost, counts } = await setUp(cluster)
     await using _consumer = join(8)
     await cluster.time.sleep(2_000)
     cluster.faults.on(ShareFetch, (request, send) =>
@@ -151,7 +199,7 @@ test(
     )
     reset()
     await cluster.time.sleep(2_000)
-    assert.equal(lost(), '0000')
+    assert.deepEqual([lost(), counts()], ['0000', '1'.repeat(12)])
   }),
 )
 
