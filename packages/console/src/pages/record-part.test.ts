@@ -90,7 +90,7 @@ test("a topic's schema is the default, with its sample, and text gets a warning"
   assert.deepEqual(await page.send(), { ...encoded, valueSchema: { subject: 't-value' } })
   await page.choose('Value', 'text')
   assert.deepEqual(page.hints(), [T.noKey, T.sentWithoutSchema('t-value')])
-  assert.match(page.texts('code').join(), /--schema none/)
+  assert.match(page.texts('pre').join(), /--schema none/)
   await page.enter(T.topic, 'u')
   assert.deepEqual(page.hints(), [T.noKey])
 })
