@@ -59,7 +59,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.25,
     },
-    { files: within('packages/backup/src', 'create', 'restore', 'backup.model'), cores: 0.5 },
+    { files: within('packages/backup/src', 'create', 'restore/endpoint', 'backup.model'), cores: 0.5 },
     { name: 'client, schemas', files: ['packages/{client,schemas}/src/**/*'] },
     {
       name: 'storage, config',
