@@ -92,7 +92,12 @@ export function waitedMsOf({ headers }: ConsumerRecord): number {
   return countIn(headers, 'waited')
 }
 
-function countIn(headers: readonly RecordHeader[], name: 'attempts' | 'waited'): number {
+/** Returns when the record became due, in ms since the Unix epoch. */
+export function dueMsOf({ headers, timestampMs }: ConsumerRecord): number {
+  return Math.max(countIn(headers, 'deliverAt'), timestampMs)
+}
+
+function countIn(headers: readonly RecordHeader[], name: 'attempts' | 'waited' | 'deliverAt'): number {
   const count = Number(jobHeader(headers, name))
   return Number.isSafeInteger(count) && count > 0 ? count : 0
 }

@@ -224,3 +224,19 @@ test('a window that running handlers fill is not reported', () =>
     await time.sleep(16_000)
     assert.deepEqual(failures, [])
   }))
+
+test('the copies of a backlog do not form the next backlog, behind which a new job would wait', () =>
+  runApplication(async (application) => {
+    const { time } = application
+    const { queue } = await queueWith(application, 2 * WINDOW)
+    const waits: number[] = []
+    const handler = async ({ value, timestampMs }: ActiveJob<string>): Promise<void> => {
+      if (value === 'small') return void waits.push(time.wallMs() - timestampMs)
+      await time.sleep(100)
+      throw DOWN
+    }
+    void queue.work(handler)
+    await time.sleep(60_000)
+    for (let count = 0; count < 10; count++) await queue.add('small').then(() => time.sleep(4_000))
+    assert.ok(waits.length === 10 && Math.max(...waits) < 4_000, `The new jobs have waited ${waits.map(Math.round)} ms`)
+  }))

@@ -9,7 +9,7 @@ import { TIMER_MS_MAX, withinLimits } from '../abort.ts'
 import type { ShareRecord } from '../consumer/share/share-record.ts'
 import { type Backoff, backoffMs, jittered } from '../retry.ts'
 import type { HoldBudget } from './hold-budget.ts'
-import { attemptOf, copyOfJob, waitedMsOf } from './job.ts'
+import { attemptOf, copyOfJob, dueMsOf, waitedMsOf } from './job.ts'
 import type { QueueConnection } from './queue-host.ts'
 
 export interface WaitingJobsOptions {
@@ -41,6 +41,8 @@ interface Wait {
 
 /** The shortest delay of a copy after an error that is no attempt. */
 const COPY_MS_MIN = 5_000
+/** The longest delay that a copy gets because its record was overdue, which a pause or a wrong clock can also cause. */
+const BACKLOG_MS_MAX = 60_000
 /** How long a stopping worker tries to store results, and the jobs that it holds. The rest of its leaving must fit in 2 s. */
 export const STORE_MS_MAX = 1_000
 
@@ -81,7 +83,7 @@ export class WaitingJobs {
       budget.hasPlace({ heldCount: this.heldCount, backoffMs: delayMs }) &&
       budget.spend({ startMs, endMs: this.#nowMs })
     // Copies have no jitter, so that those of one batch become due together, and the broker reads that batch once.
-    const copyMs = mayHold || !canDelay ? null : Math.max(delayMs, COPY_MS_MIN, waitedMs / 2)
+    const copyMs = mayHold || !canDelay ? null : Math.max(delayMs, this.#copyMsMin(record), waitedMs / 2)
     this.#waitedMs.set(record, waitedMs + delayMs)
     const holdMs = jittered(delayMs, connection.client.ports.random)
     return this.#begin(record, { cause: 'transient', holdMs, copyMs, waitedMs: waitedMs + (copyMs ?? 0) })
@@ -118,6 +120,16 @@ export class WaitingJobs {
     for (const wait of this.#held.keys()) if (wait.cause === 'transient') this.#giveBack(wait)
     await this.storeHeld()
     for (const wait of [...this.#held.keys(), ...this.#storing.keys()]) this.#giveBack(wait)
+  }
+
+  /**
+   * A copy that is due when the workers reach it delays the new jobs behind it, whereas one that the broker has seen
+   * waiting takes turns with them. So a copy must outlast the backlog, whose length shows in how overdue its record was.
+   */
+  #copyMsMin(record: ShareRecord): number {
+    const wasHeld = this.#waitedMs.has(record)
+    const overdueMs = wasHeld ? 0 : this.#options.connection.wallMs() - dueMsOf(record)
+    return Math.max(COPY_MS_MIN, Math.min(2 * overdueMs, BACKLOG_MS_MAX))
   }
 
   #begin(
