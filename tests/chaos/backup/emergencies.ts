@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { rowsOf } from '@ottla/backup/testing/backup-fixture.ts'
 import { systemTimers } from '@ottla/base/time'
 import { type Client, TypedTopic } from '@ottla/client'
-import { deleteTopics, groupPositions, listConfigResources, listTopics } from '@ottla/client/admin'
+import { deleteTopics, describeConfigs, groupPositions, listConfigResources, listTopics } from '@ottla/client/admin'
 import { Kafka } from '@ottla/client/kafka'
 import { partitionForKey } from '@ottla/protocol/records'
 import { kafkaJars, kafkaObstacle, TOOL_JVM } from '../../support/apache-kafka.ts'
@@ -22,6 +22,7 @@ const MOMENTS = 20
 const LANES = 4
 const PARTITIONS = 3
 const KEYS = 12
+const AUTO_CREATION = { 'auto.create.topics.enable': 'true' }
 const CLIENT_MS_MAX = 600_000
 /** Prints the same lines as Java's VerifiableProducer. */
 const LIBRDKAFKA_PRODUCER = `import itertools, json, signal, sys, time
@@ -53,6 +54,9 @@ async function startProducers(site: Site): Promise<Record<string, Child>> {
   const config = site.directory.write('java.properties', [
     'client.id=java-shop',
     'metadata.max.age.ms=1000',
+    // The producer cannot close while it has records for the partitions that are gone.
+    'delivery.timeout.ms=6000',
+    'request.timeout.ms=5000',
     'security.protocol=SASL_SSL',
     `sasl.mechanism=${MECHANISM}`,
     `sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="${passwordOf('admin')}";`,
@@ -88,16 +92,18 @@ async function deletedUnderProducers(site: Site, client: Client, restore: Restor
   const producers = await startProducers(site)
   await using running = new AsyncDisposableStack()
   for (const producer of Object.values(producers)) running.use(producer)
-  const hasRecords = async () => {
-    const existing = (await listTopics(client)).filter(({ name }) => topics.includes(name))
+  const hasRecords = (count: number) => async () => {
+    const existing = (await listTopics(client)).filter(
+      ({ name, partitions }) => topics.includes(name) && partitions.length === count,
+    )
     const rows = await Array.fromAsync(existing, ({ name }) => rowsOf(client, name).catch(() => []))
     return rows.filter(({ length }) => length >= 3 * KEYS).length === topics.length
   }
-  await waitUntil('the first records', hasRecords, { intervalMs: 1000 })
+  await waitUntil('the first records', hasRecords(PARTITIONS), { intervalMs: 1000 })
   const backedUp = topics.map((topic) => ledgerOf(producers[topic]!))
   await site.ottla('backup', `backup create ${site.directory.of('prod')}`)
   await deleteTopics(client, topics)
-  await waitUntil('the recreated topics', hasRecords, { intervalMs: 1000 })
+  await waitUntil('the recreated topics', hasRecords(1), { intervalMs: 1000 })
   const firstNew = await Array.fromAsync(topics, async (topic) =>
     (await rowsOf(client, topic)).map(({ value }) => value!),
   )
@@ -152,12 +158,9 @@ async function tombstonesAndOffsets(site: Site, kafka: Kafka, restore: Restore):
 async function schemas(site: Site, kafka: Kafka, restore: Restore): Promise<void> {
   const send = async (to: Kafka, topic: string, field: string) => {
     const schema = { type: 'record', name: 'Row', fields: [{ name: field, type: 'int' }] }
-    await new TypedTopic(topic, { value: (await to.registry()).avro(schema) }).send(
-      await to.producer({ autoCreateTopics: true }),
-      {
-        value: { [field]: 7 },
-      },
-    )
+    await new TypedTopic(topic, { value: (await to.registry()).avro(schema) }).send(await to.producer(), {
+      value: { [field]: 7 },
+    })
   }
   await send(kafka, 'invoices', 'cents')
   await site.ottla('backup', `backup create ${site.directory.of('prod')}`)
@@ -187,7 +190,7 @@ async function schemas(site: Site, kafka: Kafka, restore: Restore): Promise<void
 export async function emergencies(): Promise<string> {
   const obstacle = kafkaObstacle()
   if (obstacle !== null) throw new SkipError(obstacle)
-  await using site = await Site.start()
+  await using site = await Site.start(AUTO_CREATION)
   await using kafka = site.kafka()
   await site.allowBackups()
   const restore = (options: string) =>
@@ -201,7 +204,7 @@ export async function emergencies(): Promise<string> {
 }
 
 export async function killedReplacement(): Promise<string> {
-  await using site = await Site.start()
+  await using site = await Site.start(AUTO_CREATION)
   await using kafka = site.kafka()
   const client = await kafka.client()
   const path = site.directory.of('prod')
@@ -209,7 +212,7 @@ export async function killedReplacement(): Promise<string> {
     Array.from({ length: 200 }, (_, n) => ({ key: `${n % KEYS}`, value: `${prefix}${n}` }))
   const send = async (topic: string, prefix: string) => {
     await using application = site.kafka(`shop-${topic}`)
-    await (await application.producer({ autoCreateTopics: true })).sendBatch(topic, recordsOf(prefix))
+    await (await application.producer()).sendBatch(topic, recordsOf(prefix))
   }
   const expected = Array.from({ length: PARTITIONS }, (_, partition) =>
     [...recordsOf('old'), ...recordsOf('new')]
@@ -223,7 +226,10 @@ export async function killedReplacement(): Promise<string> {
   const states: string[] = []
   const round = async (topic: string, killAfterMs: number | null): Promise<number> => {
     await deleteTopics(client, [topic])
-    await waitUntil('the deletion', async () => !(await listTopics(client)).some(({ name }) => name === topic))
+    for (const nodeId of site.cluster.ids) {
+      const describe = () => describeConfigs(client, [{ type: 'topic', name: topic }], { nodeId })
+      await waitUntil('the deletion', async () => (await describe())[0]!.error !== null)
+    }
     await send(topic, 'new')
     const restore = `backup restore ${path} --topic ${topic} --execute`
     if (killAfterMs !== null) {

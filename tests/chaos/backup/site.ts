@@ -33,9 +33,9 @@ export class Site implements AsyncDisposable {
   #ca!: CertificateAuthority
   bootstrap = ''
 
-  static async start(): Promise<Site> {
+  static async start(settings: Readonly<Record<string, string>> = {}): Promise<Site> {
     const site = new Site()
-    await site.#start().catch(async (error: unknown) => {
+    await site.#start(settings).catch(async (error: unknown) => {
       await site[Symbol.asyncDispose]()
       throw error
     })
@@ -80,7 +80,7 @@ export class Site implements AsyncDisposable {
     this.directory[Symbol.dispose]()
   }
 
-  async #start(): Promise<void> {
+  async #start(settings: Readonly<Record<string, string>>): Promise<void> {
     this.#ca = this.#stack.use(await CertificateAuthority.make())
     const keyStore = writeKeyStore(this.directory, 'broker', await this.#ca.certify('broker'))
     const ports = await reservePorts(6)
@@ -91,6 +91,7 @@ export class Site implements AsyncDisposable {
       'broker.session.timeout.ms': '9000',
       'log.cleaner.backoff.ms': '200',
       'share.coordinator.state.topic.num.partitions': '3',
+      ...settings,
     })
     const args = (id: number) =>
       Object.entries(settingsOf(id)).flatMap(([name, value]) => ['--set', `${name}=${value}`])
