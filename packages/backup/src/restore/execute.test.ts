@@ -188,6 +188,18 @@ test(
 )
 
 test(
+  'a command with a relative time completes after a kill, and another name is another restore',
+  withSite(async (site) => {
+    await backedUp(site)
+    const request = { topic: ['a'], as: 'copy', untilMs: 2500 }
+    await assert.rejects(site.restore(request, { hook: dyingAt('IncrementalAlterConfigs', 3) }), /Killed/)
+    assert.equal((await site.plan({ ...request, as: 'other' })).isCopied, false)
+    await site.restore({ ...request, untilMs: 2600 })
+    assert.equal(await site.values('copy'), 'a b | d')
+  }),
+)
+
+test(
   'a topic that was created again does not pass for that of an interrupted restore',
   withSite(async (site) => {
     await deleted(site)

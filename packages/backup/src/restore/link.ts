@@ -24,7 +24,12 @@ const DELETION_MS_MAX = 30_000
 
 /** `backup` has only the selected topics. */
 export function linkNameOf({ id, topics }: Backup, { as, untilMs }: RestoreRequest): string {
-  const parts = [...topics.map(({ name }) => name), as, untilMs].filter((part) => part !== undefined)
+  // A time such as -1h has another value in each run of the same command.
+  const parts = [
+    ...topics.map(({ name }) => name),
+    ...(as === undefined ? [] : [`as ${as}`]),
+    ...(untilMs === undefined ? [] : ['until a time']),
+  ]
   return `${RESTORE_LINK_PREFIX}${id}-${crc32(parts.join()).toString(16)}`
 }
 

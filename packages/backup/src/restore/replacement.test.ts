@@ -221,7 +221,7 @@ test(
     await assert.rejects(site.restore(), /planted\nThe new records of a are saved in .*\nRun the same command again$/)
     assert.deepEqual(await site.settings('a'), { 'max.message.bytes': '0' })
     site.faults.clear()
-    await site.deny('delete topic a')
+    for (const what of ['delete topic a', 'delete cluster']) await site.deny(what)
     await assert.rejects(site.restore(), { error: 'TOPIC_AUTHORIZATION_FAILED' })
     assert.deepEqual([await site.settings('a'), await site.values('a'), savedOf(site)], [{}, '7 8', []])
   }),
