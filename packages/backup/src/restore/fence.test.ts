@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setError } from '@ottla/client/testing/intercepts.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { type RestoreSite, withSite } from '../testing/restore-site.ts'
+import { presentTopics } from './cluster.ts'
+import { checkQuiet, fence, liftFence, withoutFence, writersOf } from './fence.ts'
+
+async function filled(site: RestoreSite) {
+  await site.fill('a')
+  return (await presentTopics(site, ['a'])).get('a')!
+}
+
+test('only the fence itself is no setting of the topic', () => {
+  assert.deepEqual(withoutFence({ 'max.message.bytes': '0', 'retention.ms': '0' }), { 'retention.ms': '0' })
+})
+
+test(
+  'a fence gives the ends of all partitions, and an error of a leader is not taken for one',
+  withSite(async (site) => {
+    const topic = await filled(site)
+    await site.send('a', [{ partition: 1, value: 'x' }])
+    assert.deepEqual(await fence(site, topic), [4, 5])
+    site.faults.once(ListOffsets, async (_, send) => {
+      const response = await send()
+      setError(response.topics[0]!.partitions[0], 'TOPIC_AUTHORIZATION_FAILED')
+      return response
+    })
+    await assert.rejects(fence(site, topic), /find the end of "a-0"/)
+    await site.stopSecond()
+    await assert.rejects(fence(site, topic), /Cannot stop the writes to a/)
+  }),
+)
+
+test(
+  'a topic that was replaced has no final ends, and its successor is not changed by a lift',
+  withSite(async (site) => {
+    const topic = await filled(site)
+    await site.recreate('a')
+    assert.equal(await fence(site, topic), null)
+    await site.deleteTopic('a')
+    assert.equal(await liftFence(site, topic), false)
+    await site.createTopic('a', { configs: { 'max.message.bytes': '900' } })
+    assert.deepEqual([await liftFence(site, topic), await site.settings('a')], [false, { 'max.message.bytes': '900' }])
+  }),
+)
+
+test(
+  'only a connected producer is a writer, and it is waited for until its last write is old enough',
+  withSite(async (site) => {
+    await site.send('a', [{ value: 'x' }])
+    await site.join('g', 'a')
+    await site.rows('a')
+    assert.deepEqual(await writersOf(site, 'a'), [])
+    const topic = (await presentTopics(site, ['a'])).get('a')!
+    await site.fill('b')
+    const waitedMs = async (name: string) => {
+      const startMs = site.time.monotonicMs()
+      await checkQuiet(site, name === 'a' ? topic : (await presentTopics(site, [name])).get(name)!, 5000)
+      return Math.round((site.time.monotonicMs() - startMs) / 1000) * 1000
+    }
+    await site.time.sleep(2000)
+    assert.deepEqual([await waitedMs('a'), await waitedMs('b'), await waitedMs('b')], [0, 3000, 0])
+  }),
+)

@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deleteRecords } from '@ottla/client/admin'
+import { setError } from '@ottla/client/testing/intercepts.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
+import { type RestoreSite, withSite } from '../testing/restore-site.ts'
+import { presentTopics } from './cluster.ts'
+import { RestoreLink } from './link.ts'
+
+/** Leaves a backup whose partitions have the offsets 0 to 4 and 3 to 4. */
+async function deleted(site: RestoreSite): Promise<void> {
+  await site.fill('a')
+  await deleteRecords(site.client, [{ topic: 'a', partition: 1, beforeOffset: 3 }])
+  await site.backUp()
+  await site.deleteTopic('a')
+}
+
+test(
+  'the progress goes from 0 to 1, and counts only the offsets that the backup has',
+  withSite(async (site) => {
+    await deleted(site)
+    const shares = new Set<number>()
+    let endOffset = 2
+    site.faults.on(DescribeMirrors, async (_, send) => {
+      const response = await send()
+      for (const mirror of response.mirrors) Object.assign(mirror, { endOffset: Math.min(mirror.endOffset, endOffset) })
+      return response
+    })
+    const onProgress = (step: string, share: number) => {
+      if (step === 'Copying') shares.add(Math.round(7 * share))
+      if (shares.has(2)) endOffset = 4
+    }
+    await site.restore({}, { onProgress })
+    assert.deepEqual([...shares], [0, 2, 7])
+  }),
+)
+
+test(
+  'a mirror is not promoted while it shows records below the start of the backup',
+  withSite(async (site) => {
+    await deleted(site)
+    site.faults.on(ListOffsets, async (_, send, address) => {
+      const response = await send()
+      if (!address.startsWith('operator'))
+        for (const row of response.topics[0]!.partitions) Object.assign(row, { offset: 0 })
+      return response
+    })
+    await assert.rejects(site.restore(), /Cannot set the start offset of a-1$/)
+  }),
+)
+
+test(
+  'a rejected mirror fails the restore, and leaves nothing',
+  withSite(async (site) => {
+    await deleted(site)
+    const meanwhile = () =>
+      site.faults.once(CreateTopics, async (request, send) => {
+        const response = await send({ ...request, validateOnly: true })
+        setError(response.topics[0], 'POLICY_VIOLATION')
+        return response
+      })
+    await assert.rejects(site.restore({}, { meanwhile }), { error: 'POLICY_VIOLATION' })
+    assert.equal(await site.contents(), '')
+  }),
+)
+
+test(
+  'a broker that still shows the deleted topic does not cost an attempt',
+  withSite(async (site) => {
+    await deleted(site)
+    await site.send('a', [{ value: 'new' }])
+    const { topicId } = (await presentTopics(site, ['a'])).get('a')!
+    let creations = 0
+    const hook = (api: string) => {
+      if (api !== 'CreateTopics' || ++creations > 1) return
+      site.faults.once(DescribeConfigs, async (_, send) => ({
+        results: [{ ...(await send()).results[0]!, configs: [] }],
+      }))
+      site.faults.on(Metadata, async (request, send) => {
+        const response = await send()
+        if (request.topics?.[0]?.name !== 'a' || response.topics[0]!.errorCode !== 0) return response
+        site.faults.on(Metadata, (_, next) => next())
+        return { ...response, topics: [{ ...response.topics[0]!, topicId }] }
+      })
+    }
+    await site.restore({}, { hook })
+    assert.equal(creations, 1)
+  }),
+)
+
+test(
+  'a deletion that is sent again spares the topic that a producer has created since',
+  withSite(async (site) => {
+    await site.fill('a')
+    const topics = [...(await presentTopics(site, ['a'])).values()]
+    site.faults.loseResponse(DeleteTopics, () => site.send('a', [{ value: 'new' }]))
+    await new RestoreLink(site, { name: 'link', topics: ['a'] }).deleteTopics(topics)
+    assert.equal(await site.values('a'), 'new')
+  }),
+)
+
+test(
+  'a cluster without links is named as the cause, and any other error stays as it is',
+  withSite(async (site) => {
+    const link = new RestoreLink(site, { name: 'link', topics: [] })
+    for (const [error, message] of [
+      ['INVALID_REQUEST', /Only an Ottla cluster/],
+      ['CLUSTER_AUTHORIZATION_FAILED', /CLUSTER_AUTHORIZATION_FAILED/],
+    ] as const) {
+      site.faults.once(DescribeConfigs, async (_, send) => {
+        const response = await send()
+        setError(response.results[0], error)
+        return response
+      })
+      await assert.rejects(link.isCopied(new Map()), message)
+    }
+  }),
+)
