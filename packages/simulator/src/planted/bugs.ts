@@ -584,10 +584,10 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-machine.ts',
-        from: 'return this.#applyDecision(decideAddPartitions(present, request, { nowMs }), ticket)',
+        from: 'return this.#applyDecision(decideAddPartitions(present, request, { nowMs }), ticket, request)',
         to: `const decision = decideAddPartitions(present, request, { nowMs })
     if (decision.kind === 'changed') ticket.resolve(null)
-    return this.#applyDecision(decision, ticket)`,
+    return this.#applyDecision(decision, ticket, request)`,
       },
     ],
   },
