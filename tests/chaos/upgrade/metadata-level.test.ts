@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
-import { openClient } from '@ottla/client'
-import { createAcls, createTopics, deleteAcls, listAcls } from '@ottla/client/admin'
+import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { METADATA_LEVEL_MIN } from '@ottla/metadata'
@@ -83,28 +82,17 @@ test('an older cluster can roll only to the last release, and from there to this
   }),
 )
 
-test('the ACL of a group prevents the migration, until it is removed with the release that has stored it', async () => {
+test('a group in super.users prevents the migration until it is removed, and the release can still start', async () => {
   using directory = new TempDirectory('upgrade-groups')
-  const settings = directory.write('server.properties', [
-    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-    'super.users=User:ANONYMOUS',
-  ])
-  const options = { dataDir: directory.of('data'), args: [settings] }
-  const on = async (ottla: string, act: (client: Awaited<ReturnType<typeof openClient>>) => Promise<unknown>) => {
-    await using broker = await BrokerProcess.start({ ...options, ottla })
-    await using client = await openClient({ bootstrap: broker.bootstrap })
-    await act(client)
+  const start = (ottla: string, superUsers: string): Promise<BrokerProcess> => {
+    const authorizer = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer'
+    const settings = directory.write('server.properties', [authorizer, `super.users=${superUsers}`])
+    return BrokerProcess.start({ ottla, dataDir: directory.of('data'), args: [settings] })
   }
-  const rule = {
-    permission: 'allow',
-    host: '*',
-    operation: 'read',
-    resourceType: 'topic',
-    patternType: 'literal',
-  } as const
-  const acls = ['Group:staff', 'User:anna'].map((principal) => ({ ...rule, resourceName: 'pay', principal }))
-  await on(lastOlder, (client) => createAcls(client, acls))
-  await assert.rejects(BrokerProcess.start(options), { errors: /would take effect: Group:staff in ACLs/ })
-  await on(lastOlder, (client) => deleteAcls(client, [{ principal: 'Group:staff' }]))
-  await on(OTTLA, async (client) => assert.deepEqual(await listAcls(client), [acls[1]]))
+  const [withGroup, withoutGroup] = ['User:ANONYMOUS;Group:staff', 'User:ANONYMOUS']
+  await (await start(lastOlder, withGroup)).kill()
+  await assert.rejects(start(OTTLA, withGroup), { errors: /would take effect: Group:staff in super\.users/ })
+  await (await start(lastOlder, withGroup)).stop()
+  await using upgraded = await start(OTTLA, withoutGroup)
+  await upgraded.untilPrinted(/metadata-store\.level-raised/)
 })
