@@ -53,6 +53,7 @@ export async function siteWith(
   const key = JSON.stringify([files, options])
   site.operator.files = new Map(directories.get(key) ?? Object.entries(files))
   if (!directories.has(key)) await site.prod.create(NAMES.join(), options)
+  // tidy-ignore state: Each test gets a copy, and creating the files takes most of its time.
   directories.set(key, new Map(site.operator.files))
   for (const name of installed) await site.install(name)
   site.output = ''
