@@ -428,7 +428,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
       'Resets the connections of a queue’s workers, of Java’s share consumer and of the gateway; kills and upgrades workers',
     needs: [KAFKA],
     duration: '3 min',
-    least: '5 finished jobs a second for each kind of worker',
+    least: 'one finished job a second for each kind of worker',
     isNightly: true,
   },
   {

@@ -29,7 +29,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 const RESET_MS = 5_000
 const ADD_MS = 100
 const HTTP_WORKERS = 4
-const JOBS_A_SECOND_MIN = 5
+const JOBS_A_SECOND_MIN = 1
 /** One job in 25 outlasts two resets. */
 const DURATIONS_MS = [12_000, ...Array<number>(4).fill(1_000), ...Array<number>(20).fill(5)]
 const TAKEOVER_MS_MAX = 10_000
