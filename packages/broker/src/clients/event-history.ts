@@ -95,7 +95,7 @@ export class EventHistory {
   /** Returns the number of events that a line would stand for, or 0 if no line is due. */
   #timesToLog({ subject, cause, nowMs }: Occurrence): number {
     const { comesInBursts } = CAUSES[cause]
-    const key = `${subject}${cause}`
+    const key = `${cause} ${subject}`
     const window = this.#windows.get(key) ?? { startMs: nowMs, lastMs: nowMs, lines: 0, times: 0 }
     this.#windows.set(key, window)
     if (nowMs - window.startMs >= LOG_WINDOW_MS || (comesInBursts && nowMs - window.lastMs > BURST_GAP_MS)) {

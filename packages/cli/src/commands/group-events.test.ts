@@ -307,3 +307,41 @@ test(
     assert.deepEqual(resets, ['a:0 from 1 to 3.', 'a:0 to 1.'])
   }),
 )
+
+test(
+  'a group is stuck if a topic is partly assigned to a member that does not subscribe to it',
+  onTwoBrokers(async (cluster) => {
+    const { client, time } = cluster
+    const coordinator = new Coordinator(client, 'g')
+    await prepare(cluster)
+    await cluster.commit('g', 'a0=4 a1=4 b0=4 b1=4')
+    const call = { codes: () => [], retryForMs: 5_000 }
+    const join = async (topic: string) => {
+      const protocols = [
+        { name: 'own', metadata: encodeVersioned(ConsumerProtocolSubscription, 0, { topics: [topic] }) },
+      ]
+      const terms = {
+        groupId: 'g',
+        sessionTimeoutMs: 30_000,
+        rebalanceTimeoutMs: 30_000,
+        protocolType: 'consumer',
+        protocols,
+      }
+      const request = { ...terms, memberId: '', groupInstanceId: topic }
+      return await coordinator.request({ ...call, api: JoinGroup, request, lane: `member ${topic}` })
+    }
+    const joined = await Promise.all(['a', 'b'].map(join))
+    const assignments = joined.map(({ memberId }, partition) => {
+      const assignedPartitions = [
+        { topic: 'a', partitions: [partition] },
+        ...(partition === 1 ? [{ topic: 'b', partitions: [0, 1] }] : []),
+      ]
+      return { memberId, assignment: encodeVersioned(ConsumerProtocolAssignment, 0, { assignedPartitions }) }
+    })
+    const { leader: memberId, generationId } = joined[0]!
+    const request = { groupId: 'g', memberId, generationId, assignments, protocolType: 'consumer', protocolName: 'own' }
+    await coordinator.request({ ...call, api: SyncGroup, request })
+    const [group] = await judgeGroups({ client, memory: new ClusterMemory(time) }, ['g'])
+    assert.deepEqual([group!.unassigned, group!.verdict, group!.lag], [['a'], 'stuck', 0])
+  }),
+)

@@ -46,7 +46,10 @@ export interface CoordinatorEvent {
   readonly offsets?: number
 }
 
+/** Hashing every name would slow down a large rebalance. */
+const UNHASHED_LENGTH_MAX = 64
+
 /** Stands for a name in a bounded table. A name may have 32 KB, and a truncated one could be another user's. */
 export function digestOf(name: string): string {
-  return hash('sha256', name, 'base64')
+  return name.length <= UNHASHED_LENGTH_MAX ? `=${name}` : `#${hash('sha256', name, 'base64')}`
 }
