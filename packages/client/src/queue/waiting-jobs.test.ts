@@ -240,3 +240,37 @@ test('the copies of a backlog do not form the next backlog, behind which a new j
     for (let count = 0; count < 10; count++) await queue.add('small').then(() => time.sleep(4_000))
     assert.ok(waits.length === 10 && Math.max(...waits) < 4_000, `The new jobs have waited ${waits.map(Math.round)} ms`)
   }))
+
+test('a worker that was alone holds fewer jobs once others have joined', () =>
+  runApplication(async (application) => {
+    const { open, time } = application
+    const { queue } = await queueWith(application, 20)
+    const work = () =>
+      open()
+        .queue('mails', TEXT)
+        .work(() => Promise.reject(DOWN), { backoff: { firstMs: 8_000, maxMs: 8_000 } })
+    void work()
+    await time.sleep(1_000)
+    assert.equal((await queue.counts()).active, 20)
+    const idle = { group: 'mails', topics: ['mails'] }
+    for (let count = 0; count < 4; count++) await open().shareConsumer(idle)
+    await time.sleep(21_000)
+    assert.equal((await queue.counts()).active, WINDOW / 4 / 5)
+  }))
+
+for (const [attempts, recordCount] of [
+  [5, 1],
+  [12, 12],
+] as const) {
+  test(`a job that fails ${attempts} attempts takes ${recordCount} records`, () =>
+    runApplication(async (application) => {
+      const { queue } = await queueWith(application, 1)
+      let runCount = 0
+      void queue.work(() => Promise.reject(new Error(`No ${++runCount}`)), {
+        attempts,
+        backoff: { firstMs: 1, maxMs: 1 },
+      })
+      await application.time.sleep(2_000)
+      assert.deepEqual([runCount, (await application.records('mails')).length], [attempts, recordCount])
+    }))
+}
