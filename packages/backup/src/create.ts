@@ -9,7 +9,7 @@
  * A partition that cannot be read to its end keeps what has been copied, and makes the backup partial (`damageOf`).
  */
 import { join } from 'node:path'
-import { getOrInsert } from '@ottla/base'
+import { getOrInsert, listed } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeCluster } from '@ottla/client/admin'
 import { findUnavailable, isCompacted, takeCut } from './cut.ts'
@@ -18,7 +18,7 @@ import { Fetching, type FetchingOptions, type Range } from './fetching.ts'
 import { withinTopics } from './group-offsets.ts'
 import { type Backup, partitionsOf, SCHEMAS_TOPIC, segmentPath, settingOf, type TopicBackup } from './manifest.ts'
 import { type OffsetBounds, PartitionCopy } from './partition-copy.ts'
-import { isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
+import { isWanted, noSuchTopic, unmatchedPatterns } from './selection.ts'
 import {
   allOf,
   persistently,

@@ -12,7 +12,7 @@
  * written after it has been closed. Therefore each backup is whole without the others.
  */
 import { join } from 'node:path'
-import { errorMessageOf } from '@ottla/base'
+import { errorMessageOf, listed } from '@ottla/base'
 import { type BlockingDisk, type DirectoryLock, DiskError, makeDurably, type NodeDisk } from '@ottla/base/disk'
 import {
   type Backup,
@@ -24,7 +24,7 @@ import {
   SCHEMAS_TOPIC,
   type Selection,
 } from './manifest.ts'
-import { isSelected, isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
+import { isSelected, isWanted, noSuchTopic, unmatchedPatterns } from './selection.ts'
 
 const ID = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/
 const READER_PREFIX = '.reading-'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isSelected, isWanted, listed, noSuchTopic, unmatchedPatterns } from './selection.ts'
+import { isSelected, isWanted, noSuchTopic, unmatchedPatterns } from './selection.ts'
 
 const NAMES = ['_schemas', 'mails', 'orders', 'orders.old']
 
@@ -25,10 +25,4 @@ test('the patterns without a topic are found', () => {
     [[], ['ordres', 'x*']],
   )
   assert.equal((noSuchTopic('text') as Error & { error: string }).error, 'UNKNOWN_TOPIC_OR_PARTITION')
-})
-
-test('a message names at most 20 topics', () => {
-  const names = Array.from({ length: 22 }, (_, index) => `t${index}`)
-  const first = names.slice(0, 20)
-  assert.deepEqual([listed(first), listed(names)], [first.join(', '), `${first.join(', ')} and 2 more`])
 })

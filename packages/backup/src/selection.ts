@@ -1,9 +1,7 @@
-/** Selects topics by the patterns of `--topic` and `--exclude`, and names them in messages. */
+/** Selects topics by the patterns of `--topic` and `--exclude`. */
 import { matchesAny } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 import { SCHEMAS_TOPIC, type Selection } from './manifest.ts'
-
-const LISTED_MAX = 20
 
 export function isSelected({ topic = ['*'], exclude = [] }: Selection, name: string): boolean {
   return matchesAny(topic, name) && !matchesAny(exclude, name)
@@ -21,9 +19,4 @@ export function unmatchedPatterns({ topic = [] }: Selection, topics: readonly { 
 
 export function noSuchTopic(message: string): Error {
   return new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', message)
-}
-
-export function listed(names: readonly string[]): string {
-  const more = names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''
-  return names.slice(0, LISTED_MAX).join(', ') + more
 }

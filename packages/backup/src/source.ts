@@ -2,7 +2,7 @@
  * Reads what a backup holds besides records: topics, groups, ACLs and quotas. Whatever cannot be read is reported,
  * because a backup must not lack it silently.
  */
-import { errorMessageOf, forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce, listed } from '@ottla/base'
 import { type Client, Coordinator, isOneOf, retryRequest } from '@ottla/client'
 import {
   type ConfigEntry,
@@ -23,7 +23,7 @@ import { UnsupportedVersionError } from '@ottla/client/errors'
 import { topicSettingsWith } from '@ottla/config'
 import { type Acl, ProtocolError } from '@ottla/protocol'
 import type { GroupBackup, GroupOffset, Quota, Selection, Settings, TopicDefinition } from './manifest.ts'
-import { isWanted, listed } from './selection.ts'
+import { isWanted } from './selection.ts'
 
 export interface SourceOptions extends Selection {
   readonly signal: AbortSignal

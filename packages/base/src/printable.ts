@@ -41,7 +41,7 @@ export function bytesText(bytes: number): string {
 }
 
 /** Joins the first `max` texts, and counts the rest: `a, b (and 3 more)`. A sample of the texts needs `total`. */
-export function listed(texts: readonly string[], { max = 10, separator = ', ', total = texts.length } = {}): string {
+export function listed(texts: readonly string[], { max = 20, separator = ', ', total = texts.length } = {}): string {
   const shown = texts.slice(0, max)
   return shown.join(separator) + (total > shown.length ? ` (and ${total - shown.length} more)` : '')
 }

@@ -7,7 +7,7 @@
  */
 // biome-ignore-all lint/style/noRestrictedGlobals: An important event that has no listener becomes a process warning.
 import { channel } from 'node:diagnostics_channel'
-import { BoundedMap } from '@ottla/base'
+import { BoundedMap, listed } from '@ottla/base'
 import type { FetchedBatch } from './consumer/fetched-batch.ts'
 
 /**
@@ -276,10 +276,11 @@ function messageOf(data: ClientEventData): string {
     case 'lost':
       return `Group "${data.group}": this member has lost ${listOf(data.partitions)}; other members may read the same records`
     case 'commit-failed': {
-      const { group, error, records: [first, ...more] = [] } = data
+      const { group, error, records = [] } = data
+      const [first] = records
       if (first === undefined) return `Group "${group}": offsets were not committed: ${error.message}`
-      const others = more.length === 0 ? '' : ` and ${more.length} more`
-      return `Group "${group}": "${first.topic}-${first.partition}" offset ${first.offset}${others} may be delivered again: ${error.message}`
+      const record = `"${first.topic}-${first.partition}" offset ${first.offset}`
+      return `Group "${group}": ${listed([record], { total: records.length })} may be delivered again: ${error.message}`
     }
     case 'record-released': {
       const { group, topic, partition, offset, error } = data

@@ -1,10 +1,10 @@
 /** Plans and restores ACLs and quotas. A restore only adds them. */
+import { listed } from '@ottla/base'
 import { isOneOf } from '@ottla/client'
 import { alterQuotas, createAcls, describeCluster, listAcls, listGroups, listTopics } from '@ottla/client/admin'
 import { retryChange } from '@ottla/insight/changes'
 import { type Acl, ProtocolError } from '@ottla/protocol'
 import type { Backup, Quota } from '../manifest.ts'
-import { listed } from '../selection.ts'
 import { entriesOf, readQuotas, valuesOf } from '../source.ts'
 import type { Cluster } from './cluster.ts'
 import type { Findings, RestoreContext } from './request.ts'

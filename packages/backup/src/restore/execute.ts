@@ -13,12 +13,11 @@
  * Before step 5, the mirrors have nothing that the files lack, so a failure deletes them, and the next run does that after
  * a crash. From step 5 on, no topic is deleted, and the next run continues with step 6.
  */
-import { errorMessageOf } from '@ottla/base'
+import { errorMessageOf, listed } from '@ottla/base'
 import { Broker } from '@ottla/broker'
 import { isOneOf } from '@ottla/client'
 import { ProtocolError } from '@ottla/protocol'
 import { bytesOf } from '../manifest.ts'
-import { listed } from '../selection.ts'
 import { ServedBackup } from '../served-backup.ts'
 import { allOf } from '../source.ts'
 import { checkFiles } from '../verification.ts'

@@ -1,9 +1,9 @@
 /** Decides what a restore does with a topic that exists already. It never replaces one that has the backup's history. */
+import { listed } from '@ottla/base'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
 import { batchProducerId } from '@ottla/protocol/records'
 import type { TopicDefinition } from '../manifest.ts'
-import { listed } from '../selection.ts'
 import { RESTORE_LINK_PREFIX } from '../source.ts'
 import { type Cluster, offsetsOf, type PresentTopic } from './cluster.ts'
 import { withoutFence } from './fence.ts'

@@ -2,11 +2,11 @@
  * Stops all writes to a recreated topic, so that its records can be saved before it is deleted. The fence is
  * `max.message.bytes=0`: a leader checks that setting in the same turn in which it appends a batch.
  */
+import { listed } from '@ottla/base'
 import { adminRequest, describeConfigs, errorOf } from '@ottla/client/admin'
 import { listClients } from '@ottla/insight/clients'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { Settings } from '../manifest.ts'
-import { listed } from '../selection.ts'
 import { check } from '../served-backup.ts'
 import { alterSettings, type Cluster, offsetsOf, type PresentTopic, pollUntil, presentTopics } from './cluster.ts'
 

@@ -1,7 +1,8 @@
 /** Decides which offsets a restore gives to which groups. A group may repeat records afterwards, but skips none. */
+import { listed } from '@ottla/base'
 import { describeGroups, groupPositions, listGroups, matchesAny } from '@ottla/client/admin'
 import { type Backup, type GroupBackup, type GroupOffset, repeatableCountOf } from '../manifest.ts'
-import { isSelected, listed } from '../selection.ts'
+import { isSelected } from '../selection.ts'
 import { allOf } from '../source.ts'
 import { type Cluster, offsetsOf, presentTopics } from './cluster.ts'
 import { historyOf } from './existing.ts'

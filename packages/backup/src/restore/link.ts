@@ -2,14 +2,15 @@
  * The temporary cluster link of a restore, and its mirrors. The same command chooses the same name, and so finds an
  * interrupted restore. The link mirrors no groups, so its setting `groups` is free to record that the copy is complete.
  */
+
 import { crc32 } from 'node:zlib'
+import { listed } from '@ottla/base'
 import { isOneOf, listOffsets } from '@ottla/client'
 import { type ConfigResource, controllerRequest, createTopics, describeMirrors, errorOf } from '@ottla/client/admin'
 import { retryChange } from '@ottla/insight/changes'
 import type { ResponseOf } from '@ottla/protocol'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import type { Backup, Settings } from '../manifest.ts'
-import { listed } from '../selection.ts'
 import { allOf, entriesOf, persistently, RESTORE_LINK_PREFIX, valuesOf } from '../source.ts'
 import { servedSettings, tieringSettings } from '../topic-settings.ts'
 import { alterSettings, type Cluster, type PresentTopic, pollUntil, presentTopics } from './cluster.ts'

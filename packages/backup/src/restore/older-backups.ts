@@ -1,8 +1,9 @@
 /** Finds what the chosen backup lacks and an older one has, so that the user does not take a loss for the truth. */
+import { listed } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
 import { isCompacted } from '../cut.ts'
 import { type Backup, damageOf, SCHEMAS_TOPIC, settingOf, type TopicBackup } from '../manifest.ts'
-import { isSelected, listed } from '../selection.ts'
+import { isSelected } from '../selection.ts'
 import { type BackupContext, type Findings, readingOf } from './request.ts'
 import { firstRecordOf, hasRecords, holds, logsOf, type Reading, type StoredLog } from './stored-log.ts'
 import { removedCount } from './time-cut.ts'

@@ -1,10 +1,11 @@
 /** Plans a restore: lists all that it will change, and what would make it fail or do harm. It changes nothing. */
+import { listed } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
 import { describeCluster, matchesAny } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 import { chooseBackup } from '../directory.ts'
 import { type Backup, damageOf, SCHEMAS_TOPIC } from '../manifest.ts'
-import { isSelected, listed } from '../selection.ts'
+import { isSelected } from '../selection.ts'
 import { checkFiles } from '../verification.ts'
 import { type Access, planAccess } from './access.ts'
 import { backupForTopics, interruptedBackup, newestWith } from './choice.ts'

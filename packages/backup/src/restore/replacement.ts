@@ -1,6 +1,6 @@
 /** Plans the replacement of a recreated topic, and saves its records. README.md has the invariant. */
+import { listed } from '@ottla/base'
 import { isCompacted } from '../cut.ts'
-import { listed } from '../selection.ts'
 import type { PresentTopic } from './cluster.ts'
 import { presentKeys } from './existing.ts'
 import { fence, withoutFence, writersOf } from './fence.ts'

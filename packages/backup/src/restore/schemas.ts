@@ -1,11 +1,11 @@
 /** Restores subjects into a registry that may be in use, as one of its writers. The registry's package has the rules. */
+import { listed } from '@ottla/base'
 import { SILENT_LOGGER } from '@ottla/base/logging'
 import { matchesAny } from '@ottla/client/admin'
 import { idsOf, type Restoration, type RestoredVersion, restoration, type Wanted } from '@ottla/registry/restoration'
 import { CHANGE_HEADER, RegistryState, RegistryStore } from '@ottla/registry/store'
 import { type Backup, SCHEMAS_TOPIC, type SchemaId } from '../manifest.ts'
 import { schemaIdsOf } from '../schema-ids.ts'
-import { listed } from '../selection.ts'
 import { checkFiles } from '../verification.ts'
 import { type BackupContext, type Findings, type RestoreContext, readingOf } from './request.ts'
 import { committedRecords, logsOf } from './stored-log.ts'

@@ -1,7 +1,8 @@
 /** Plans the settings and the replication of the restored topics, and checks that the cluster accepts and keeps them. */
+import { listed } from '@ottla/base'
 import { createTopics, matchesAny } from '@ottla/client/admin'
 import { SCHEMAS_TOPIC, type Settings, settingOf, sizeOf, type TopicBackup } from '../manifest.ts'
-import { listed, noSuchTopic } from '../selection.ts'
+import { noSuchTopic } from '../selection.ts'
 import { allOf, RESTORE_LINK_PREFIX } from '../source.ts'
 import { restoredSettings } from '../topic-settings.ts'
 import type { PresentTopic } from './cluster.ts'

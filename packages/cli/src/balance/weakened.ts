@@ -12,7 +12,7 @@ export function warnOfWeakened({ streams }: Pick<CommandContext, 'streams'>, wea
   })
   const subject = countOf(weakened.length, 'partition')
   streams.writeError(
-    `Warning: this weakens ${subject}. A failure will leave fewer in-sync replicas:\n${listed(lines, { separator: '\n' })}\n`,
+    `Warning: this weakens ${subject}. A failure will leave fewer in-sync replicas:\n${listed(lines, { max: 10, separator: '\n' })}\n`,
   )
 }
 

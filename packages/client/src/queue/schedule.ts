@@ -7,7 +7,7 @@
  * decides what each of them writes.
  */
 import { createHash } from 'node:crypto'
-import { assert, deferred, Notifier } from '@ottla/base'
+import { assert, deferred, listed, Notifier } from '@ottla/base'
 import { nextTurn } from '@ottla/base/time'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { WakeableSleep } from '../consumer/group/wakeable-sleep.ts'
@@ -345,7 +345,7 @@ class Scheduler {
       else if (!entry.isStopped) names.push(entry.parts.name)
     }
     if (names.length === 0 || this.#closing.aborted) return
-    const task = `add the job of schedule "${names[0]}"${names.length > 1 ? ` and ${names.length - 1} more` : ''}`
+    const task = `add the job of schedule ${listed([`"${names[0]}"`], { total: names.length })}`
     client.events.emit({ type: 'queue-failed', queue: this.#queue, task, error: error as Error })
   }
 

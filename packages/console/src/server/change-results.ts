@@ -3,9 +3,6 @@ import { listed } from '@ottla/base'
 import { type ChangeResult, errorsOf, StalePlanError } from '@ottla/insight/changes'
 import { HttpError, httpErrorOf } from '@ottla/service'
 
-/** The number of parts or reasons that a message lists. */
-const LISTED_MAX = 20
-
 /** Resolves with the parts if all of them are done. */
 export async function requireComplete<Part>(
   change: Promise<ChangeResult<Part>>,
@@ -19,7 +16,7 @@ export async function requireComplete<Part>(
   const notDone = failed.filter(({ mayBeDone }) => !mayBeDone).map(({ part }) => part)
   const summary = Object.entries({ Done: done, Failed: notDone, 'Outcome unknown': unknown })
     .filter(([, parts]) => parts.length > 0)
-    .map(([label, parts]) => `${label}: ${listed(parts.map(nameOf), { max: LISTED_MAX })}`)
+    .map(([label, parts]) => `${label}: ${listed(parts.map(nameOf))}`)
     .join('. ')
   throw failureOf(errorsOf({ failed }), done.length + unknown.length === 0 ? undefined : summary)
 }
@@ -31,7 +28,7 @@ export async function requireComplete<Part>(
 export function failureOf(errors: readonly Error[], summary?: string): HttpError {
   const [cause] = errors
   const { status, code } = cause instanceof StalePlanError ? { status: 409, code: 'PLAN_IS_OLD' } : httpErrorOf(cause)
-  const reasons = listed([...new Set(errors.map(({ message }) => message))], { max: LISTED_MAX, separator: '; ' })
+  const reasons = listed([...new Set(errors.map(({ message }) => message))], { separator: '; ' })
   const message = summary === undefined ? reasons : `${reasons}.\n${summary}`
   return new HttpError(status, message, { cause, ...(code !== null && { code }) })
 }

@@ -16,7 +16,7 @@ import { english, type Texts } from '../texts-en.ts'
 
 export const NOW_MS = Date.UTC(2026, 4, 1, 12)
 /** A response that does not arrive. */
-export const PENDING = new Promise(() => {})
+export const PENDING = Promise.withResolvers().promise
 
 export interface PageOptions {
   /** The JSON, or the Response, of each path with its query. Permissions are granted, and other paths are missing. */
