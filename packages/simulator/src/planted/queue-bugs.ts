@@ -278,8 +278,8 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'client/src/queue/job-results.ts',
-        from: 'this.#reports.currentTail(signal)',
-        to: 'this.#reports.tail()',
+        from: 'this.#reports.currentTail(signal), this.#failures.currentTail(signal)',
+        to: 'this.#reports.tail(), this.#failures.tail()',
       },
     ],
   },
