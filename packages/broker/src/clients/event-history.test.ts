@@ -129,3 +129,62 @@ test('a log line has the details that its event has', () => {
     ],
   )
 })
+
+test('events that differ in what explains them get their own rows', () => {
+  const differences = {
+    timeoutMs: [
+      'member-returned',
+      'session-expired',
+      'rebalance-timed-out',
+      'sync-timed-out',
+      'join-rejected',
+      'transaction-timed-out',
+    ],
+    reason: ['member-rejoined', 'member-removed'],
+    error: ['join-rejected', 'instance-conflict', 'commit-rejected'],
+    instanceId: ['instance-conflict'],
+    partitions: [
+      'subscription-changed',
+      'topics-changed',
+      'offsets-deleted',
+      'offsets-expired',
+      'records-missed',
+      'offset-beyond-end',
+    ],
+  } as const
+  const values = {
+    timeoutMs: 1,
+    reason: 'why',
+    error: 'ILLEGAL_GENERATION',
+    instanceId: 'pod',
+    partitions: [{ topic: 't' }],
+  }
+  for (const field of Object.keys(differences) as (keyof typeof differences)[]) {
+    for (const cause of differences[field]) {
+      const { record, rows } = open()
+      for (const more of [{}, { [field]: values[field] }, {}]) record(cause, 'a', { client: undefined, ...more })
+      assert.deepEqual(rows('g', cause === 'transaction-timed-out'), [`2 ${cause}`, `1 ${cause}`], field)
+    }
+  }
+})
+
+test('a burst names each client once, by its id and its host, and a later event gets its own row', async () => {
+  const { clock, record, rows } = open()
+  for (const clientId of ['a', 'b', 'a']) record('member-joined', clientId)
+  record('member-joined', 'a', { client: { clientId: 'a', clientHost: '/other' } })
+  record('member-joined', 'b')
+  await clock.run(10_001)
+  record('member-joined', 'b')
+  assert.deepEqual(rows(), ['5 member-joined a,b,a', '1 member-joined b'])
+})
+
+test('a full table drops the row whose last event is the oldest, and says when that was', async () => {
+  const { clock, history, record, rows } = open(2)
+  const times: number[] = []
+  for (const name of ['g', 'h', 'g', 'i']) {
+    await clock.run(1)
+    times.push(clock.monotonicMs())
+    record('member-joined', 'a', { name })
+  }
+  assert.deepEqual([rows('g'), rows('h'), history.table.evictedMs], [['2 member-joined a'], [], times[1]])
+})
