@@ -105,3 +105,9 @@ test('a discarded log has no file, open or closed', async () => {
     assert.deepEqual([filesOn(disk), disk.openFiles], ['', 0])
   }
 })
+
+test('a failed fsync of the last segment fails the log', async () => {
+  const { disk, log } = start()
+  disk.failNext({ operation: 'sync', code: 'EIO' })
+  await assert.rejects(log.finish(), { code: 'EIO' })
+})

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import {
@@ -14,7 +15,7 @@ import {
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { chooseBackup } from './directory.ts'
-import { ServedBackup } from './served-backup.ts'
+import { randomName, ServedBackup } from './served-backup.ts'
 import { BackupFixture, valuesOf } from './testing/backup-fixture.ts'
 
 const LISTENER = { listeners: 'PLAINTEXT://127.0.0.1:0' }
@@ -99,4 +100,9 @@ test('a backup that cannot be served leaves no scratch directory', async (t) => 
   })
   const paths = made.mock.calls.map((call) => call.arguments[0])
   assert.deepEqual([paths.length > 0, paths.filter((path) => directory.disk.exists(path))], [true, []])
+})
+
+test('a random name, which is also a password, has 128 bits', () => {
+  const names = [1, 2].map((seed) => randomName(seededRandom(seed)))
+  assert.match(names.join(), /^([\da-f]{32}),(?!\1)[\da-f]{32}$/)
 })
