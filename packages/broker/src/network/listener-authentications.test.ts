@@ -76,7 +76,7 @@ async function connected({ principalOf, next, idleMsMax = -1 }: Script) {
     ...(next && { mechanisms: new Map([['SCRIPT', mechanism]]) }),
     config: () => config,
     limits,
-    requests: { handle },
+    requests: { handle, closesIdle() {} },
     audit: { login: audit },
     authorizer: allowAll,
     logger: new MemoryLogger(),
