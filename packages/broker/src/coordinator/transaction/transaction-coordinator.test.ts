@@ -116,3 +116,23 @@ test('a transactional id outlasts a jump of the clock until the deletion time fo
   await time.run(checkIntervalMs)
   assert.equal(await stateOf(), undefined)
 })
+
+test("a request whose state is not replicated gets a retriable error before the clients' timeout of 30 s", async () => {
+  const { time, disk, coordinator, done, stateOf } = await fixture()
+  const identity = await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
+  const request = { transactionalId: ID, ...identity, version: 0, partitions: new Map([['t', new Set([0])]]) } as const
+  disk.holdSyncs()
+  let error: unknown = null
+  coordinator.addPartitions(request).catch((rejection) => {
+    error = rejection.error
+  })
+  await time.run(27_000)
+  assert.equal(error, null)
+  await time.run(2_000)
+  assert.equal(error, 'COORDINATOR_NOT_AVAILABLE')
+  disk.releaseSyncs()
+  await time.run(1)
+  await done(coordinator.addPartitions(request))
+  assert.equal(await stateOf(), 'Ongoing')
+  await done(coordinator[Symbol.asyncDispose]())
+})

@@ -43,8 +43,11 @@ export interface AwaitedMarkers {
   readonly partitions: readonly number[]
 }
 
-/** The maximum time that a response waits for its state to be replicated. */
-const COMMIT_TIMEOUT_MS = 30_000
+/**
+ * The maximum time that a response waits for its state to be replicated. It is below the clients' request timeout of
+ * 30 s, which a hung follower can outlast: they retry after COORDINATOR_NOT_AVAILABLE, but some fail after a timeout.
+ */
+const COMMIT_TIMEOUT_MS = 28_000
 /** The maximum time that a new transaction waits for the markers of the previous one. */
 const NEXT_TRANSACTION_WAIT_MS = 20
 /**
