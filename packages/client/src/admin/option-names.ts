@@ -46,7 +46,11 @@ const ITEM_FIELDS = {
   'A deletion': { ...PARTITION, beforeOffset: true },
   'An offset': { ...PARTITION, ...namesOf(['offset', 'leaderEpoch', 'metadata']) },
   'A reassignment': { ...PARTITION, replicas: true },
-  'A member': { ...accepted('clientId host assignment assignmentError'), memberId: true, groupInstanceId: true },
+  'A member': {
+    ...accepted('clientId host assignment assignmentError subscription'),
+    memberId: true,
+    groupInstanceId: true,
+  },
   'An alteration': { ...accepted('error entries'), resource: RESOURCE, changes: SETTING },
   'A resource': RESOURCE,
   'An ACL': ACL,
