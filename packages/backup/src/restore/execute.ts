@@ -26,7 +26,8 @@ import { type PresentTopic, presentTopics } from './cluster.ts'
 import { newEndpoint } from './endpoint.ts'
 import { factsOf, verdictOf } from './existing.ts'
 import { checkQuiet, liftFence } from './fence.ts'
-import { passMarkers, restoreGroup } from './groups.ts'
+import { AppendedJobs } from './finished-jobs.ts'
+import { type Ends, passMarkers, restoreGroup } from './groups.ts'
 import { RestoreLink } from './link.ts'
 import type { RestorePlan } from './plan.ts'
 import { placementOptionsOf, saveForDeletion } from './replacement.ts'
@@ -75,7 +76,10 @@ export async function executeRestore(
   return { problems: [...(await restoreGroups(context, plan)), ...(await addAccess(context, plan))], savedOffsets }
 }
 
-async function restoreGroups(context: RestoreContext, { groups, ends }: RestorePlan): Promise<string[]> {
+async function restoreGroups(
+  context: RestoreContext,
+  { groups, ends }: Pick<RestorePlan, 'groups' | 'ends'>,
+): Promise<string[]> {
   return (await allOf(groups, (group) => restoreGroup(context, group, ends), context.signal)).flat()
 }
 
@@ -147,11 +151,13 @@ class TopicRestore {
     const link = this.#link
     await using staging = new Staging(readingOf(context))
     const saved = new Map<string, PresentTopic>()
+    const jobs = new AppendedJobs()
     const topics = await Array.fromAsync(this.#plan.topics, async (topic): Promise<PlannedTopic> => {
       const present = await this.#save(topic)
       if (present !== null) saved.set(topic.name, present)
       const options = { ...placementOptionsOf(context, topic), saved: (await topic.replacement?.saved.read()) ?? [] }
-      return { ...topic, logs: await staging.stage(topic.logs, options) }
+      const logs = await staging.stage(topic.logs, { ...options, onMove: (move) => jobs.add(topic.name, move) })
+      return { ...topic, logs }
     })
     const served = topics.map(({ name, stored, logs }) => ({ ...stored, name, partitions: logs }))
     const content = { id: this.#plan.backup.id, topics: served, groups: [] }
@@ -172,8 +178,10 @@ class TopicRestore {
     const taken = (await allOf(topics, create, signal)).flat()
     if (taken.length > 0) throw new TakenError(taken)
     await link.awaitRecords(topics, (share) => this.#options.onProgress?.('Copying', share))
-    const problems = await restoreGroups(context, this.#plan)
-    return { topics, problems, mark: await link.copiedMark() }
+    const groups = this.#plan.groups.map((group) => jobs.extend(group, this.#plan.ends))
+    const ends = new Map(topics.map(({ name, logs }) => [name, logs]))
+    const problems = await restoreGroups(context, { groups, ends })
+    return { groups, ends, problems, mark: await link.copiedMark() }
   }
 
   /** Resolves with the recreated topic that may be deleted now, if there is one. */
@@ -204,13 +212,10 @@ class TopicRestore {
   /** Steps 5 to 7. */
   async #finish(copied: Copied | null): Promise<string[]> {
     const context = this.#context
-    const { topics, groups, ends } = this.#plan
+    const { topics } = this.#plan
     if (copied !== null) await this.#link.alter(copied.mark)
     await this.#link.promote(topics)
-    if (copied !== null) {
-      const markers = new Map(copied.topics.map(({ name, logs }) => [name, logs]))
-      await allOf(groups, (group) => passMarkers(context, group, { ends, markers }), context.signal)
-    }
+    if (copied !== null) await allOf(copied.groups, (group) => passMarkers(context, group, copied.ends), context.signal)
     for (const { replacement } of topics) await replacement?.saved.remove()
     const problems = await addAccess(context, this.#plan)
     await this.#link.delete().catch((error: unknown) => {
@@ -253,8 +258,9 @@ class TopicRestore {
 }
 
 interface Copied {
-  /** With the saved records. */
-  readonly topics: readonly PlannedTopic[]
+  /** Both include the saved records. */
+  readonly groups: RestorePlan['groups']
+  readonly ends: Ends
   readonly problems: readonly string[]
   readonly mark: Readonly<Record<string, string>>
 }

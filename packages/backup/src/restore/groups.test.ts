@@ -55,6 +55,54 @@ test(
 )
 
 test(
+  '--until loses no job whose delayed copy or dead letter is beyond the cut',
+  withSite(async (site) => {
+    let untilMs = 0
+    {
+      await using kafka = new Kafka({ brokers: FIRST, ports: site.client.ports })
+      const queue = kafka.queue('mails', { value: formats.text, partitions: 1 })
+      for (const job of ['a', 'postponed', 'b', 'retried', 'dead', 'reminder', 'c', 'twice'])
+        await queue.add(job, { delayMs: job === 'reminder' ? DAY_MS : 0 })
+      await site.time.sleep(10)
+      untilMs = site.time.wallMs()
+      await queue.add('late')
+      const seen = new Set<string | null>()
+      const handle = ({ value, postpone }: { value: string | null; postpone: (ms: number) => unknown }) => {
+        const isFirst = !seen.has(value)
+        seen.add(value)
+        if (isFirst && (value === 'retried' || value === 'twice')) return postpone(1000)
+        if (value === 'postponed' || value === 'late') return postpone(DAY_MS)
+        if (value === 'dead' || value === 'twice') throw new Error('Planted')
+        return undefined
+      }
+      void queue.work((job) => void handle(job), { attempts: 1 })
+      while ((await queue.counts()).dead !== 2) await site.time.sleep(500)
+      await site.time.sleep(5000)
+    }
+    await site.backUp()
+    await deleteQueue(site)
+    assert.match((await site.restore({ untilMs })).findings.notes.join(), /mails: 3 of its jobs will wait again/)
+    assert.deepEqual((await work(site, ['last'])).sort(), ['dead', 'last', 'postponed', 'twice'])
+  }),
+)
+
+test(
+  'a job that was finished in the recreated queue does not run again',
+  withSite(async (site) => {
+    await work(site, ['first', 'reminder', 'a'])
+    await site.backUp()
+    await deleteQueue(site)
+    await work(site, ['b', 'reminder', 'c', 'd'])
+    await site.send('mails', recordsOf('waiting'))
+    await site.restore({ merge: true })
+    assert.equal((await countJobs(site.client, 'mails')).waiting, 3)
+    assert.deepEqual(await work(site, ['last']), ['waiting', 'last'])
+    site.time.jumpWall(DAY_MS)
+    assert.deepEqual((await work(site, ['tomorrow'])).sort(), ['reminder', 'reminder', 'tomorrow'])
+  }),
+)
+
+test(
   'the plan counts the jobs that may run again, if the source could not tell which are finished',
   withSite(async (site) => {
     await work(site, ['first', 'reminder', 'a', 'b'])

@@ -12,13 +12,13 @@ import { alterSettings, type Cluster, overridesOf, presentTopics } from './clust
 import { hasMembers } from './group-plan.ts'
 import { offsetLines } from './saved-records.ts'
 
-/** For each topic, the offsets up to which its partitions have the records of the backup. */
+/** For each topic, the offsets up to which its partitions have restored records. */
 export type Ends = ReadonlyMap<string, readonly { readonly endOffset: number }[]>
 
 const ACKNOWLEDGED = 2
 /** The coordinator stores the ranges of one request in one record. */
 const RANGES_AT_ONCE_MAX = 10_000
-const DEAD_TOPIC = 'errors.deadletterqueue.topic.name'
+export const DEAD_TOPIC = 'errors.deadletterqueue.topic.name'
 
 /** Keeps the settings that the group has. Resolves with a sentence for each part that the cluster has rejected. */
 export async function restoreGroup(cluster: Cluster, group: GroupBackup, ends: Ends): Promise<string[]> {
@@ -46,21 +46,14 @@ export async function restoreGroup(cluster: Cluster, group: GroupBackup, ends: E
   return problems
 }
 
-/**
- * A promotion appends a marker at `markers`, and a queue would count that offset as a waiting or a dead job. `ends` is
- * as for `restoreGroup`.
- */
-export async function passMarkers(
-  cluster: Cluster,
-  group: GroupBackup,
-  { ends, markers }: { readonly ends: Ends; readonly markers: Ends },
-): Promise<void> {
+/** A promotion appends a marker at `markers`, and a queue would count that offset as a waiting or a dead job. */
+export async function passMarkers(cluster: Cluster, group: GroupBackup, markers: Ends): Promise<void> {
   const { client, signal } = cluster
   const { groupId: queue, isShare, settings } = group
   if (isShare && !(await hasMembers(cluster, queue))) {
     await writeFinished(cluster, group, (row) => {
       const { endOffset } = markers.get(row.topic)![row.partition]!
-      return [...finishedWithin(row, ends), { first: endOffset, last: endOffset }]
+      return [...finishedWithin(row, markers), { first: endOffset, last: endOffset }]
     })
   }
   const deadTopic = settings[DEAD_TOPIC] ?? ''

@@ -12,6 +12,7 @@ import { backupForTopics, interruptedBackup, newestWith } from './choice.ts'
 import { type PresentTopic, presentTopics } from './cluster.ts'
 import { connectionProblem } from './endpoint.ts'
 import { factsOf, type Refusal, refusalOf, verdictOf } from './existing.ts'
+import { reopenCutJobs } from './finished-jobs.ts'
 import {
   checkGroups,
   groupsOfTopics,
@@ -107,8 +108,9 @@ async function planForTopics(context: RestoreContext): Promise<RestorePlan> {
   )
   const topics = await planTopics(context, chosen, findings)
   const ends = new Map(topics.map(({ name, logs }) => [name, logs]))
+  const stored = isCopied ? backup.groups : await reopenCutJobs(context, { backup, topics }, findings)
   const groups = groupsOfTopics(
-    { backup, logs: ends, readers: isCopied ? [] : await readersOf(context, topics) },
+    { backup: { groups: stored }, logs: ends, readers: isCopied ? [] : await readersOf(context, topics) },
     request,
   )
   const whole = chooseBackup(directory, { backup: backup.id })

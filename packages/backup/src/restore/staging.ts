@@ -17,15 +17,23 @@ const SEGMENT_BYTES_MAX = 128 * 1024 * 1024
 
 export interface StagingOptions extends Pick<PlacementOptions, 'topic' | 'isCompacted' | 'partitioner'> {
   readonly saved: readonly SavedTopic[]
+  readonly onMove?: (move: Move) => void
+}
+
+/** The place of a saved record in its recreated topic, and in the restored one. */
+export interface Move {
+  readonly saved: SavedTopic
+  readonly from: { readonly partition: number; readonly offset: number }
+  readonly to: Move['from']
 }
 
 export async function* savedRecordsOf(
   saved: readonly SavedTopic[],
   reading: Reading,
-): AsyncGenerator<LogRecord & { readonly partition: number }> {
-  for (const { logs } of saved) {
-    for (const [partition, log] of logs.entries())
-      for await (const record of committedRecords(log, reading)) yield { ...record, partition }
+): AsyncGenerator<LogRecord & { readonly topic: SavedTopic; readonly partition: number }> {
+  for (const topic of saved) {
+    for (const [partition, log] of topic.logs.entries())
+      for await (const record of committedRecords(log, reading)) yield { ...record, topic, partition }
   }
 }
 
@@ -57,6 +65,8 @@ export class Staging implements AsyncDisposable {
       const builder = getOrInsert(builders, partition, () => new BatchBuilder({ bytesMax: BATCH_BYTES_MAX }))
       const record = { ...saved, timestampMs: saved.timestamp }
       while (!builder.append(record)) flush(builder, partition)
+      const to = { partition, offset: staged[partition]!.endOffset + builder.recordCount - 1 }
+      options.onMove?.({ saved: saved.topic, from: { partition: saved.partition, offset: saved.offset }, to })
     }
     builders.forEach(flush)
     return staged

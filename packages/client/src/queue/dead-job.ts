@@ -38,8 +38,8 @@ export function jobIn({ key, value, headers }: ConsumerRecord): Pick<ConsumerRec
 
 /** Returns the value of a dead-letter header, or null if the header is missing. */
 export function deadLetterHeader(
-  letter: ConsumerRecord,
-  name: 'topic' | 'group' | 'delivery.count' | 'message',
+  letter: Pick<ConsumerRecord, 'headers'>,
+  name: 'topic' | 'partition' | 'offset' | 'group' | 'delivery.count' | 'message',
 ): string | null {
   return letter.headers.findLast(({ key }) => key === `${PREFIX}${name}`)?.value?.toString() ?? null
 }

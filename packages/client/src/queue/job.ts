@@ -103,7 +103,9 @@ function countIn(headers: readonly RecordHeader[], name: 'attempts' | 'waited' |
 }
 
 /** Returns the partition, offset and timestamp of the job's first record. */
-export function originOf(record: ConsumerRecord): Pick<Job<unknown>, 'partition' | 'offset' | 'timestampMs'> {
+export function originOf(
+  record: Pick<ConsumerRecord, 'partition' | 'offset' | 'timestampMs' | 'headers'>,
+): Pick<Job<unknown>, 'partition' | 'offset' | 'timestampMs'> {
   const origin = jobHeader(record.headers, 'origin')?.split(' ').map(Number)
   if (origin?.length !== 3 || !origin.every(Number.isSafeInteger)) return record
   return { partition: origin[0]!, offset: origin[1]!, timestampMs: origin[2]! }
