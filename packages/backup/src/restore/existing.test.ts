@@ -74,6 +74,30 @@ test(
 )
 
 test(
+  'a topic that has other records since its restore does not pass for a later backup, nor gets its offsets',
+  withSite(async (site) => {
+    await site.createTopic('a')
+    await site.send('a', recordsOf('0:a 1:b 1:c'))
+    const backup = await site.backUp()
+    await site.send('a', recordsOf('1:d'))
+    await site.backUp()
+    await site.send('a', recordsOf('1:e 1:f'))
+    await site.setOffsets('early', 'a', [1, 2])
+    await site.setOffsets('late', 'a', [1, 5])
+    await site.backUp()
+    await site.deleteTopic('a')
+    await site.restore({ backup })
+    await assert.rejects(site.plan({ backup: site.directory.ids()[1]! }), /a: This is the live topic/)
+    await site.send('a', recordsOf('1:x 1:y 1:z'))
+    await assert.rejects(site.plan(), /a: This is the live topic/)
+    await assert.rejects(site.restore({ group: ['late'] }), /refer to other records .*: a\. /)
+    await site.restore({ group: ['early'] })
+    assert.deepEqual([await site.offsets('early'), await site.offsets('late')], ['a0=1 a1=2', ''])
+    assert.deepEqual((await site.plan({ backup })).topics, [])
+  }),
+)
+
+test(
   'a topic with settings, with deleted records, or of another cluster needs --merge',
   withSite(async (site) => {
     await backedUp(site)

@@ -10,11 +10,11 @@ import { withoutFence } from './fence.ts'
 import { backupIdOf } from './link.ts'
 import type { NewKey } from './partitioners.ts'
 import { type RestoreContext, type RestoreRequest, readingOf } from './request.ts'
-import { holds, type IdentifiedRecord, type StoredLog } from './stored-log.ts'
+import { holds, type IdentifiedRecord, lastOffsetBelow, type StoredLog } from './stored-log.ts'
 
 /**
- * `same`: it has the backup's topic id. `whole`: it was restored, and still has all offsets of the backup. `shared`: it
- * was restored, but lacks some. `none`: it has other records.
+ * `same`: it has the backup's topic id. `whole`: it was restored, and still has the backup's records. `shared`: it was
+ * restored, but lacks some. `none`: it has other records.
  */
 export type History = 'same' | 'whole' | 'shared' | 'none'
 
@@ -75,9 +75,30 @@ export async function historyOf(context: RestoreContext, { stored, logs, present
     const first = await firstRecordIn(context, { topic: present.name, partition, ...range })
     if (first === null || !(await holds(log, first, reading))) continue
     const isWhole = logs.every((one, index) => starts[index]! <= one.startOffset && ends[index]! >= one.endOffset)
-    return isWhole ? 'whole' : 'shared'
+    if (!isWhole) return 'shared'
+    for (const [index, one] of logs.entries()) {
+      const end = { topic: present.name, partition: index, from: one.startOffset, until: one.endOffset }
+      if ((await compareLast(context, one, end)) !== 'same') return 'shared'
+    }
+    return 'whole'
   }
   return 'none'
+}
+
+/**
+ * Compares the log's last record in a range with the cluster's. They differ if the topic was restored from an earlier
+ * backup, or with `--until`, and has got other records since.
+ */
+export async function compareLast(
+  context: RestoreContext,
+  log: StoredLog,
+  range: { topic: string; partition: number; from: number; until: number },
+): Promise<'same' | 'other' | 'missing'> {
+  const from = await lastOffsetBelow(log, range.until, readingOf(context))
+  if (from === null || from < range.from) return 'same'
+  const record = await firstRecordIn(context, { ...range, from })
+  if (record === null) return 'missing'
+  return (await holds(log, record, readingOf(context))) ? 'same' : 'other'
 }
 
 /** Yields the keys of the topic's committed records. */

@@ -1,11 +1,11 @@
 /** Decides which offsets a restore gives to which groups. A group may repeat records afterwards, but skips none. */
 import { listed } from '@ottla/base'
 import { describeGroups, groupPositions, listGroups, matchesAny } from '@ottla/client/admin'
-import { type Backup, type GroupBackup, type GroupOffset, repeatableCountOf } from '../manifest.ts'
+import { type Backup, finishedOf, type GroupBackup, type GroupOffset, repeatableCountOf } from '../manifest.ts'
 import { isSelected } from '../selection.ts'
 import { allOf } from '../source.ts'
-import { type Cluster, offsetsOf, presentTopics } from './cluster.ts'
-import { historyOf } from './existing.ts'
+import { type Cluster, offsetsOf, overridesOf, presentTopics } from './cluster.ts'
+import { compareLast, historyOf } from './existing.ts'
 import type { Findings, RestoreContext, RestoreRequest } from './request.ts'
 import { logsOf } from './stored-log.ts'
 import type { ChosenTopic } from './topic-plan.ts'
@@ -98,16 +98,28 @@ export async function planNamedGroups(
   const names = new Set(groups.flatMap(({ offsets }) => offsets.map(({ topic }) => topic)))
   const topics = await presentTopics(context, [...names])
   const ranges = new Map<string, { starts: number[]; ends: number[] }>()
+  const fitting = new Set<GroupOffset>()
   for (const stored of backup.topics.filter(({ name }) => topics.has(name))) {
     const present = topics.get(stored.name)!
-    if ((await historyOf(context, { stored, logs: logsOf(directory, backup.id, stored), present })) === 'none') continue
+    const logs = logsOf(directory, backup.id, stored)
+    const history = await historyOf(context, { stored, logs, present })
+    if (history === 'none') continue
     const starts = await offsetsOf(context, present, { at: 'beginning' })
-    ranges.set(stored.name, { starts, ends: await offsetsOf(context, present, { at: 'end' }) })
+    const ends = await offsetsOf(context, present, { at: 'end' })
+    ranges.set(stored.name, { starts, ends })
+    for (const row of groups.flatMap(({ offsets }) => offsets.filter(({ topic }) => topic === stored.name))) {
+      const { topic, partition, offset } = row
+      const until = (finishedOf(row)?.at(-1)?.last ?? offset - 1) + 1
+      if (until > (ends[partition] ?? -1)) continue
+      const passed = { topic, partition, from: starts[partition]!, until }
+      if (history !== 'shared' || (await compareLast(context, logs[partition]!, passed)) !== 'other') fitting.add(row)
+    }
   }
-  const fits = ({ topic, partition, offset }: GroupOffset) => offset <= (ranges.get(topic)?.ends[partition] ?? -1)
+  const fits = (row: GroupOffset) => fitting.has(row)
   const unfit = new Set(groups.flatMap(({ offsets }) => offsets.filter((row) => !fits(row)).map(({ topic }) => topic)))
   if (unfit.size > 0) {
-    const remedy = 'Restore such a topic with --topic instead of --group, or leave it out with --exclude'
+    const remedy =
+      'Restore such a topic with --topic instead of --group, or leave it out with --exclude. If it was restored already, name that backup with --backup'
     findings.obstacles.push(
       `The offsets of the backup refer to other records in these topics, which were deleted, recreated or truncated: ${listed([...unfit])}. ${remedy}`,
     )
@@ -117,12 +129,31 @@ export async function planNamedGroups(
     const offsets = group.offsets
       .filter(fits)
       .map((row) => ({ ...row, offset: Math.max(row.offset, ranges.get(row.topic)!.starts[row.partition]!) }))
-    return { ...group, offsets, present: await groupPositions(client, group.groupId, { signal }) }
+    const present = await groupPositions(client, group.groupId, { signal })
+    const added = offsets.map((row) => {
+      const { lag = -1 } = present.find((one) => one.topic === row.topic && one.partition === row.partition) ?? {}
+      return lag < 0 ? 0 : Math.max(0, unfinishedCount(row, ranges.get(row.topic)!.ends[row.partition]!) - lag)
+    })
+    const count = added.reduce((sum, one) => sum + one, 0)
+    // The queue's offset may not move at all, so the plan's table does not show this.
+    if (group.isShare && count > 0)
+      findings.warnings.push(
+        `${count} jobs of ${group.groupId} that are finished or skipped now will run again. To be able to undo that, run "ottla backup create" first, and add --backup ${backup.id} to this command`,
+      )
+    return { ...group, offsets, present }
   }
   return await allOf(groups, plan, signal)
 }
 
-/** Adds an obstacle for running groups, and a warning for each queue whose finished jobs the backup does not know. */
+function unfinishedCount(row: GroupOffset, endOffset: number): number {
+  const finished = (finishedOf(row) ?? []).map(({ first, last }) => Math.max(0, last + 1 - Math.max(first, row.offset)))
+  return finished.reduce((left, count) => left - count, endOffset - row.offset)
+}
+
+/**
+ * Adds an obstacle for running groups, a note of the settings that groups get, and a warning for each queue whose finished
+ * jobs the backup does not know.
+ */
 export async function checkGroups(
   { client, request, signal }: RestoreContext,
   { groups, logs }: { readonly groups: readonly PlannedGroup[]; readonly logs: GroupSources['logs'] },
@@ -138,6 +169,13 @@ export async function checkGroups(
       `A restore never moves a running group, and these have members: ${listed(running)}. ${advice}`,
     )
   }
+  const addedSettings = async ({ groupId, settings }: GroupBackup): Promise<string[]> => {
+    if (Object.keys(settings).length === 0) return []
+    const present = await overridesOf({ client, signal }, { type: 'group', name: groupId })
+    const added = Object.entries(settings).flatMap((pair) => (pair[0] in present ? [] : [pair.join('=')]))
+    return added.length === 0 ? [] : [`The group ${groupId} gets the settings ${added.join(', ')}`]
+  }
+  findings.notes.push(...(await allOf(groups, addedSettings, signal)).flat())
   for (const { groupId, offsets } of groups.filter(({ isShare }) => isShare)) {
     const count = offsets.reduce((sum, row) => sum + repeatableCountOf(row, logs.get(row.topic)![row.partition]!), 0)
     if (count > 0)

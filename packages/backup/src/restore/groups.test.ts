@@ -59,7 +59,7 @@ test(
   withSite(async (site) => {
     let untilMs = 0
     {
-      await using kafka = new Kafka({ brokers: FIRST, ports: site.client.ports })
+      await using kafka = new Kafka({ brokers: FIRST, ports: site.client.ports, onEvent() {} })
       const queue = kafka.queue('mails', { value: formats.text, partitions: 1 })
       for (const job of ['a', 'postponed', 'b', 'retried', 'dead', 'reminder', 'c', 'twice'])
         await queue.add(job, { delayMs: job === 'reminder' ? DAY_MS : 0 })
@@ -99,6 +99,19 @@ test(
     assert.deepEqual(await work(site, ['last']), ['waiting', 'last'])
     site.time.jumpWall(DAY_MS)
     assert.deepEqual((await work(site, ['tomorrow'])).sort(), ['reminder', 'reminder', 'tomorrow'])
+  }),
+)
+
+test(
+  '--group counts the jobs that will run again, although the offset of their queue stays',
+  withSite(async (site) => {
+    await work(site, ['reminder', 'a'])
+    await site.backUp()
+    assert.deepEqual((await site.plan({ group: ['mails'] })).findings.warnings, [])
+    await work(site, ['b', 'c'])
+    await site.send('mails', recordsOf('waiting'))
+    assert.match((await site.restore({ group: ['mails'] })).findings.warnings.join(), /^2 jobs of mails that are/)
+    assert.deepEqual(await work(site, ['last']), ['b', 'c', 'waiting', 'last'])
   }),
 )
 
@@ -174,7 +187,10 @@ test(
     })
     rewriteGroups(site, await site.backUp(), (group) => ({ ...group, settings: { unknown: '1', ...group.settings } }))
     await alterSettings(site, resource, { 'share.auto.offset.reset': 'latest', 'share.isolation.level': null })
-    assert.match((await site.execute({})).problems.join(), /^unknown=1 of the group jobs was not restored/)
+    const { plan, problems } = await site.execute({})
+    assert.match(problems.join(), /^unknown=1 of the group jobs was not restored/)
+    const note = 'The group jobs gets the settings unknown=1, share.isolation.level=read_committed'
+    assert.deepEqual(plan.findings.notes, [note])
     const settings = { 'share.auto.offset.reset': 'latest', 'share.isolation.level': 'read_committed' }
     assert.deepEqual(await site.settings('jobs', 'group'), settings)
   }),

@@ -105,6 +105,19 @@ export async function holds(log: StoredLog, record: IdentifiedRecord, reading: R
   return false
 }
 
+/** Returns the offset of the last record of a producer below `untilOffset`. */
+export async function lastOffsetBelow(log: StoredLog, untilOffset: number, reading: Reading): Promise<number | null> {
+  for (let count = 1000; ; count *= 100) {
+    const fromOffset = Math.max(log.startOffset, untilOffset - count)
+    let last: number | null = null
+    for await (const { offset } of recordsFrom(log, fromOffset, reading)) {
+      if (offset >= untilOffset) break
+      last = offset
+    }
+    if (last !== null || fromOffset === log.startOffset) return last
+  }
+}
+
 /** Returns a copy of the log's first record. */
 export async function firstRecordOf(log: StoredLog, reading: Reading): Promise<IdentifiedRecord | null> {
   for await (const record of recordsFrom(log, log.startOffset, reading)) {
