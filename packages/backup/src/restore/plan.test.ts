@@ -27,6 +27,28 @@ test(
 )
 
 test(
+  'a backup that lacks all schemas or some groups is partial for records with an id, and for a pattern of groups',
+  withSite(async (site) => {
+    await site.createTopic('_schemas', { partitions: 1 })
+    await site.fill('plain')
+    await site.setOffsets('g', 'plain', [1])
+    await site.send('avro', [{ value: Buffer.of(0, 0, 0, 0, 20, 1) }])
+    const backup = site.directory.read(await site.backUp()) as Backup
+    const write = (change: Partial<Backup>) =>
+      site.disk.replaceFile(`/backups/${backup.id}/manifest.json`, encodeManifest({ ...backup, ...change }))
+    const [schemas, ...others] = backup.topics
+    write({ topics: [{ ...schemas!, partitions: [{ ...schemas!.partitions[0]!, damage: 'Bad' }] }, ...others] })
+    const other = await site.otherCluster()
+    const requests = [{ topic: ['avro'] }, { topic: ['avro'], exclude: ['_schemas'] }, { topic: ['plain'] }]
+    const damage = await Array.fromAsync(requests, async (request) => (await other.plan(request)).damage.join())
+    assert.deepEqual(damage, ['_schemas-0: Bad', '', ''])
+    write({ groupDamage: ['No coordinator'] })
+    await assert.rejects(site.restore({ group: ['*'] }), /is partial: No coordinator\. .*--allow-partial$/)
+    await site.restore({ group: ['g'] })
+  }),
+)
+
+test(
   'an interrupted restore of only _schemas is finished, without the checks of a new one',
   withSite(async (site) => {
     await site.createTopic('_schemas', { partitions: 1 })

@@ -82,7 +82,9 @@ async function planWithoutTopics(context: RestoreContext): Promise<RestorePlan> 
     name === SCHEMAS_TOPIC
       ? subjects.length > 0
       : groups.some(({ offsets }) => offsets.some(({ topic }) => topic === name))
-  const used = { ...backup, topics: backup.topics.filter(({ name }) => isUsed(name)), groupDamage: [] }
+  const used = { ...backup, topics: backup.topics.filter(({ name }) => isUsed(name)) }
+  // A pattern may match groups that a partial backup lacks.
+  if (!group.some((pattern) => pattern.includes('*'))) used.groupDamage = []
   checkWhole(context, used, findings)
   const nothing = { link: null, isCopied: false, topics: [], acls: [], quotas: [] }
   return { ...nothing, backup: { ...backup, topics: [] }, groups, ends, schemas, damage: damageOf(used), findings }
@@ -115,8 +117,13 @@ async function planForTopics(context: RestoreContext): Promise<RestorePlan> {
   )
   const whole = chooseBackup(directory, { backup: backup.id })
   const schemas = isCopied ? null : await planSchemasOfTopics(context, { backup: whole, topics }, findings)
+  // A damaged `_schemas` may lack the very schemas that the records use.
+  const mayLackSchemas =
+    !matchesAny(request.exclude ?? [], SCHEMAS_TOPIC) &&
+    (isSelected(request, SCHEMAS_TOPIC) || topics.some(mayUseSchemas))
+  const needsSchemas = schemas !== null || mayLackSchemas
   const isUsed = (name: string) =>
-    topics.some(({ stored }) => stored.name === name) || (name === SCHEMAS_TOPIC && schemas !== null)
+    topics.some(({ stored }) => stored.name === name) || (name === SCHEMAS_TOPIC && needsSchemas)
   const used = { ...whole, topics: whole.topics.filter(({ name }) => isUsed(name)) }
   if (request.as !== undefined) used.groupDamage = []
   checkWhole(context, used, findings)
@@ -124,6 +131,10 @@ async function planForTopics(context: RestoreContext): Promise<RestorePlan> {
   const access = request.topic === undefined ? await planAccess(context, backup, findings) : { acls: [], quotas: [] }
   const copying = { link: topics.length > 0 || isCopied ? link : null, isCopied, topics }
   return { ...copying, ...access, backup: used, groups, ends, schemas, damage: damageOf(used), findings }
+}
+
+function mayUseSchemas({ stored }: PlannedTopic): boolean {
+  return stored.partitions.some(({ segments }) => segments.some(({ schemaIds }) => schemaIds?.length !== 0))
 }
 
 /** Applies `--as` and `--until`. */
