@@ -113,6 +113,12 @@ async function ensureJobTopic(
   }
 }
 
+/** Returns the time after which an unfinished job of normal priority expires, or Infinity. Changes nothing. */
+export async function jobRetentionMs(client: Client, queue: string): Promise<number> {
+  const entries = await entriesOf(client, { type: 'topic', name: queue })
+  return settingIn(entries, RETAINING_GROUP) === queue ? Number.POSITIVE_INFINITY : retentionIn(entries)
+}
+
 /** Returns the topic that holds a queue's jobs of this priority. */
 export function topicOf(queue: string, priority: Priority): string {
   return priority === 'normal' ? queue : `${queue}.priority-${priority}`

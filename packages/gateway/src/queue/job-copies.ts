@@ -2,7 +2,7 @@
 import type { Client } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
-import { attemptOf, canHandBack, copyOfJob, delayClockOf } from '@ottla/client/queue'
+import { attemptOf, canHandBack, copyOfJob, delayClockOf, jobRetentionMs } from '@ottla/client/queue'
 import { ProtocolError } from '@ottla/protocol'
 import { invalid } from '../route.ts'
 import type { Receipt } from './receipt.ts'
@@ -31,6 +31,11 @@ export class JobCopies {
     const client = this.#client
     const { topicId, partition, offset, deliveryCount } = receipt
     if (!(await canHandBack(client))) throw invalid('Cannot postpone a job: these brokers do not delay records')
+    const retentionMs = await jobRetentionMs(client, queue)
+    if (delayMs >= retentionMs) {
+      const reason = `the topic's retention.ms of ${retentionMs} would delete the job before it is due`
+      throw invalid(`Cannot postpone a job by ${delayMs} ms: ${reason}`)
+    }
     const found = await client.metadata.find(queue, { timeoutMs: 0, autoCreate: false })
     if (found.topicId !== topicId) throw new ProtocolError('UNKNOWN_TOPIC_ID')
     const assignments = [{ topic: queue, partition, from: offset, until: offset + 1 }]

@@ -5,6 +5,7 @@
  */
 import type { Client, Lane } from '@ottla/client'
 import { ACKNOWLEDGE_TYPES, type AcknowledgeType, acquiredOffsets, type ConsumerRecord } from '@ottla/client/consumer'
+import { attemptOf } from '@ottla/client/queue'
 import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
@@ -100,8 +101,11 @@ export class JobLocks {
       if (others.length > 0) await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged: others })
       if (job === undefined) continue
       const { partition, offset, deliveryCount } = job
-      const receipt = { nodeId, topicId, partition, offset, memberId, deliveryCount }
-      return { receipt, record: job.record as ConsumerRecord, lockMs: lockMsOf(response), undo }
+      const record = job.record as ConsumerRecord
+      const attempt = attemptOf({ headers: record.headers, deliveryCount })
+      const isLastOfCopy = this.#isOttla && attempt > deliveryCount && attempt >= response.deliveryCountLimit
+      const receipt = { nodeId, topicId, partition, offset, memberId, deliveryCount, isLastOfCopy }
+      return { receipt, record, lockMs: lockMsOf(response), undo }
     }
   }
 

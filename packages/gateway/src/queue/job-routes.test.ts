@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { test } from 'node:test'
 import type { ClientEvent } from '@ottla/client'
-import { createAcls, createPartitions, deleteAcls } from '@ottla/client/admin'
+import { createAcls, createPartitions, createTopics, deleteAcls } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { type Gateway, gatewayFixture } from '../testing/gateway-fixture.ts'
 import { rejectionOfQueue } from './job-routes.ts'
@@ -61,7 +61,7 @@ test('a postponed job comes again after its delay with the same attempt, and onl
   const jobs = await take(first, 'limit=2')
   assert.deepEqual(shown(jobs), ['a x2', 'b x1'])
   assert.equal((await acknowledge(second, 'postpone?delayMs=soon', jobs)).status, 400)
-  assert.equal((await acknowledge(second, 'postpone?delayMs=3600000', [jobs[1]!])).status, 200)
+  assert.equal((await acknowledge(second, 'postpone?delayMs=31000000000', [jobs[1]!])).status, 200)
   assert.equal((await acknowledge(second, 'postpone?delayMs=0', [jobs[0]!])).status, 200)
   assert.equal((await acknowledge(second, 'postpone?delayMs=0', jobs)).status, 409)
   const again = await take(first, `limit=9&${WAIT}`)
@@ -69,6 +69,34 @@ test('a postponed job comes again after its delay with the same attempt, and onl
   await acknowledge(first, 'release', again)
   assert.deepEqual(shown(await take(first, 'limit=9')), ['a x3'])
   assert.equal((await first.request('/topics/q/records')).lines.length, 4)
+})
+
+test('a job that is postponed between its attempts is dead after the last one', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway } = fixture
+  await gateway.postLines('/topics/q/records', [{ value: 'a' }])
+  for (let attempt = 1; attempt <= 5; attempt++) {
+    for (const type of ['postpone?delayMs=0', 'release']) {
+      const jobs = await take(gateway, WAIT)
+      assert.deepEqual(shown(jobs), [`a x${attempt}`])
+      assert.equal((await acknowledge(gateway, type, jobs)).status, 200)
+    }
+  }
+  assert.deepEqual(await take(gateway), [])
+  const [, dead] = await (await gateway.follow('/topics/dlq.q/records?from=beginning')).take(2)
+  assert.equal(dead!.data.value, 'a')
+})
+
+test('a job is not postponed beyond a retention that would delete it', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway, admin } = fixture
+  await createTopics(admin, [{ name: 'q', configs: { 'retention.ms': '3600000' } }])
+  await gateway.postLines('/topics/q/records', [{ value: 'a' }])
+  const jobs = await take(gateway, WAIT)
+  const { status, json } = await acknowledge(gateway, 'postpone?delayMs=3600000', jobs)
+  assert.equal(status, 400)
+  assert.match(json.message, /retention.ms of 3600000 would delete/)
+  assert.equal((await acknowledge(gateway, 'postpone?delayMs=3599999', jobs)).status, 200)
 })
 
 test('delivers each committed job once, and does not count a delivery attempt for a disconnected worker', async () => {

@@ -1,6 +1,7 @@
 /** The routes of job queues. Receipts hold all of a worker's state, so any broker can serve any request. */
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
+import type { AcknowledgeType } from '@ottla/client/consumer'
 import { attemptOf } from '@ottla/client/queue'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { HttpError, httpErrorOf, type ServiceContext } from '@ottla/service'
@@ -130,7 +131,7 @@ export class JobRoutes {
         retainClient(await locks.acknowledge(name, { receipt, type: 'renew' }))
         await this.#copies.of(client, () => new JobCopies(client)).store(name, { receipt, delayMs })
       }
-      retainClient(await locks.acknowledge(name, { receipt, type: type === 'postpone' ? 'accept' : type }))
+      retainClient(await locks.acknowledge(name, { receipt, type: acknowledgeTypeOf(type, receipt) }))
       return null
     }
     const errors = await Promise.all(receipts.map((receipt) => acknowledge(receipt).catch(failureOf)))
@@ -147,6 +148,12 @@ export class JobRoutes {
   #workerOf(client: Client): Worker {
     return this.#workers.of(client, () => ({ locks: new JobLocks(client), queues: new Map(), all: this.#all }))
   }
+}
+
+/** A broker counts only the deliveries of one record, so the gateway ends the attempts of a job that has had several. */
+function acknowledgeTypeOf(type: Acknowledgement, { isLastOfCopy }: Receipt): AcknowledgeType {
+  if (type === 'postpone') return 'accept'
+  return type === 'release' && isLastOfCopy ? 'reject' : type
 }
 
 function sourceOf(worker: Worker, { client, name }: Pick<Call, 'client' | 'name'>): Promise<JobSource> {

@@ -14,19 +14,23 @@ export interface Receipt {
   readonly memberId: string
   /** How many times the record has been delivered. The text omits it for the first delivery. */
   readonly deliveryCount: number
+  /** Whether this is the job's last attempt although the broker would deliver the record again, because it is a copy. */
+  readonly isLastOfCopy: boolean
 }
 
-const FORM = /^(\d{1,9})\.([\w-]{22})\.(\d{1,9})\.(\d{1,15})\.([\w-]{22})(?:\.([1-9]\d{0,4}))?$/
+const FORM = /^(\d{1,9})\.([\w-]{22})\.(\d{1,9})\.(\d{1,15})\.([\w-]{22})(?:\.([1-9]\d{0,4}))?(\.last)?$/
 
-export function receiptText({ nodeId, topicId, partition, offset, memberId, deliveryCount }: Receipt): string {
-  return [nodeId, topicId, partition, offset, memberId, ...(deliveryCount > 1 ? [deliveryCount] : [])].join('.')
+export function receiptText(receipt: Receipt): string {
+  const { nodeId, topicId, partition, offset, memberId, deliveryCount, isLastOfCopy } = receipt
+  const optional = [...(deliveryCount > 1 ? [deliveryCount] : []), ...(isLastOfCopy ? ['last'] : [])]
+  return [nodeId, topicId, partition, offset, memberId, ...optional].join('.')
 }
 
 /** Throws HttpError if the text is not a valid receipt. */
 export function parseReceipt(text: unknown): Receipt {
   const match = typeof text === 'string' ? FORM.exec(text) : null
   if (match === null) throw invalid("Invalid receipt: pass the job's receipt unmodified. Nothing was acknowledged")
-  const [, nodeId, topicId, partition, offset, memberId, deliveryCount = 1] = match
+  const [, nodeId, topicId, partition, offset, memberId, deliveryCount = 1, last] = match
   return {
     nodeId: Number(nodeId),
     topicId: topicId!,
@@ -34,5 +38,6 @@ export function parseReceipt(text: unknown): Receipt {
     offset: Number(offset),
     memberId: memberId!,
     deliveryCount: Number(deliveryCount),
+    isLastOfCopy: last !== undefined,
   }
 }
