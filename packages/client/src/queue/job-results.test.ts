@@ -72,3 +72,15 @@ test('the status sees dead letters in a partition that was added meanwhile', () 
     await open().send('dlq.mails', { partition: 1, value: 'mail', headers })
     assert.deepEqual(await queue.status(added), { state: 'failed', message: 'No' })
   }))
+
+test('a large result that the brokers have deleted is unknown', () =>
+  runApplication(async ({ open }) => {
+    const kafka = open()
+    const queue = kafka.queue('mails', RESULTS)
+    const added = await queue.add('mail')
+    void queue.work(() => LARGE)
+    assert.equal(await queue.result(added), LARGE)
+    await (await kafka.admin()).deleteRecords([{ topic: 'mails.results', partition: 0, beforeOffset: 1 }])
+    assert.deepEqual(await queue.status(added), { state: 'unknown' })
+    await assert.rejects(queue.result(added, { timeoutMs: 1_000 }), { name: 'TimeoutError' })
+  }))

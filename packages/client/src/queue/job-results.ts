@@ -7,6 +7,7 @@
  * job for people.
  */
 import { getOrInsert, Notifier, shortened } from '@ottla/base'
+import { ProtocolError } from '@ottla/protocol'
 import { unlessAborted } from '../abort.ts'
 import { ADMIN_TIMEOUT_MS } from '../admin/call.ts'
 import type { Client } from '../client.ts'
@@ -174,6 +175,7 @@ export class JobResults {
     }
     if (report === undefined) return { status: { state: 'unknown' } }
     const record = report.record ?? (await readAgain(client, report))
+    if (record === null) return { status: { state: 'unknown' } }
     if (report.isCompleted) return { status: { state: 'completed', result: record } }
     return { status: { state: 'started', progress: parseJson(String(record.value)) }, report }
   }
@@ -219,8 +221,14 @@ function compact(record: ConsumerRecord): ConsumerRecord {
   return { ...metadataOf(record), key: null, value: own(record.value), headers }
 }
 
-async function readAgain(client: Client, { topic, partition, offset }: RecordPosition): Promise<ConsumerRecord> {
+/** Returns null if the brokers have deleted the record, for example because their clock is ahead. */
+async function readAgain(client: Client, { topic, partition, offset }: RecordPosition): Promise<ConsumerRecord | null> {
   const assignments = [{ topic, partition, from: offset, until: offset + 1 }]
-  await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_uncommitted' })
-  return (await Array.fromAsync(reader.untracedRecords()))[0]!
+  try {
+    await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_uncommitted' })
+    return (await Array.fromAsync(reader.untracedRecords()))[0]!
+  } catch (error) {
+    if (error instanceof ProtocolError && error.error === 'OFFSET_OUT_OF_RANGE') return null
+    throw error
+  }
 }
