@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
+import { systemTimers } from '@ottla/base/time'
 import { formats } from '@ottla/client'
 import { Kafka } from '@ottla/client/kafka'
 import { TestCluster } from './index.ts'
@@ -79,4 +80,28 @@ test('caughtUp does not wait for the delay of a topic', async () => {
   await cluster.advanceClock(MINUTE_MS)
   await cluster.caughtUp('mails')
   assert.equal(runCount, 1)
+})
+
+test('a job that runs when the clock is advanced runs once, and so do those behind it', async () => {
+  await using cluster = await TestCluster.start()
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const queue = kafka.queue('mails', TEXT)
+  const runs: string[] = []
+  const started = deferred<void>()
+  void queue.work(
+    async ({ value, attempt, postpone }) => {
+      const isFirst = runs.push(`${value}#${attempt}`) === 1
+      started.resolve()
+      await systemTimers.sleep(100)
+      return isFirst ? postpone('30m') : null
+    },
+    { concurrency: 2 },
+  )
+  await Promise.all([...'abcde'].map((value) => queue.add(value)))
+  await started.promise
+  for (const expected of ['a#1 b#1 c#1 d#1 e#1', 'a#1 a#1 b#1 c#1 d#1 e#1']) {
+    await cluster.advanceClock(20 * MINUTE_MS)
+    await cluster.caughtUp('mails')
+    assert.equal(runs.toSorted().join(' '), expected)
+  }
 })

@@ -200,7 +200,7 @@ export class TestCluster implements AsyncDisposable {
    * Moves the brokers' clock forward: sessions, transactions and record locks expire, delayed records become due, and
    * retention is applied. The delays, backoffs and schedules of job queues in this process follow, and the call resolves
    * when the skipped slots have their jobs: for each schedule, about the last 1,000. Otherwise the clients' clocks do
-   * not move.
+   * not move. Workers in this process start no job during the call, and get a second to finish their running jobs.
    *
    * A member keeps its session if it sends a heartbeat during the call, which takes a quarter of a second.
    * Members of classic groups send heartbeats too infrequently, so they lose their sessions and rejoin.
@@ -208,12 +208,15 @@ export class TestCluster implements AsyncDisposable {
   async advanceClock(ms: number): Promise<void> {
     checkDuration('ms', ms)
     const queues = this.#brokers.some(({ isRunning }) => isRunning) ? this.#queues : null
-    await queues?.beforeSkip()
-    // Pending transaction markers are written first, because a marker with a timestamp after the jump would keep its
-    // segment from expiring.
-    if (this.#brokers.some(({ isRunning }) => isRunning)) await this.#withClient(markersWritten)
-    await this.#parts.clock.advance(Math.ceil(ms))
-    this.#queues.moved()
+    try {
+      await queues?.beforeSkip()
+      // Pending transaction markers are written first, because a marker with a timestamp after the jump would keep its
+      // segment from expiring.
+      if (this.#brokers.some(({ isRunning }) => isRunning)) await this.#withClient(markersWritten)
+      await this.#parts.clock.advance(Math.ceil(ms))
+    } finally {
+      this.#queues.moved()
+    }
     await queues?.caughtUp()
   }
 

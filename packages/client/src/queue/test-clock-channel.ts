@@ -16,7 +16,7 @@ export interface ClockFollower {
   readonly closed: AbortSignal | null
   /** Called at once, with a function that returns how far the brokers' clock is ahead of the client's. */
   attach?(skippedMs: () => number): void
-  /** Awaited before the clock moves. */
+  /** Awaited before the clock moves. `skipTo` follows, even if the clock could not be moved. */
   beforeSkip?(): Promise<void>
   /** Called at once, and whenever the clock has moved. */
   skipTo?(skippedMs: number): void

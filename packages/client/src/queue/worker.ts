@@ -7,7 +7,7 @@
  * store a retry, it keeps the record. Once a handler has returned, only the storing of its result is retried. If that
  * fails permanently, the job is dead.
  */
-import { isError } from '@ottla/base'
+import { isError, Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
 import { unlessAborted, withinLimits } from '../abort.ts'
 import { blameOf, isUnrecoverable } from '../blame.ts'
@@ -72,6 +72,8 @@ interface Failure {
 const RECORDS_MAX = 500
 /** How long the worker retries to store a result, for example while the schema registry is unavailable. */
 const RESULT_MS_MAX = 300_000
+/** How long a test cluster's clock waits for the running handlers. */
+const SKIP_MS_MAX = 1_000
 /** How often the worker checks the client's cached metadata for a deleted topic. */
 const TOPIC_CHECK_MS = 200
 
@@ -83,6 +85,9 @@ export class Worker<Value> {
   readonly #consumer: ShareConsumer
   /** The records that a handler slot is processing. */
   readonly #running = new Set<ShareRecord>()
+  readonly #handlerEnds = new Notifier()
+  /** Whether a test cluster is skipping time, in which the locks of new jobs would expire. */
+  #isSkipping = false
   readonly #context: JobContext
   readonly #budget: HoldBudget
   readonly #waiting: WaitingJobs
@@ -137,17 +142,25 @@ export class Worker<Value> {
     await this.closeBy()
   }
 
+  get #isPaused(): boolean {
+    return this.#parts.pausing.isPaused || this.#isSkipping
+  }
+
   async #run(): Promise<void> {
     const { queue, topics, pausing, canDelay } = this.#parts
     const closing = this.#closing.signal
     const background = new AbortController()
-    const onChange = (): void => this.#consumer.setPaused(pausing.isPaused)
+    const onChange = (): void => this.#consumer.setPaused(this.#isPaused)
     onChange()
     void pausing.follow({ onChange, signal: background.signal })
     void this.#keepTopics(background.signal)
     if (topics.length === 1) void reportStrandedJobs(this.#client, { queue, signal: background.signal })
     if (canDelay) void this.#watchWindows(background.signal)
-    followTestClock(this.#client, { closed: background.signal, beforeSkip: () => this.#giveUpLocks() })
+    followTestClock(this.#client, {
+      closed: background.signal,
+      beforeSkip: () => this.#giveUpLocks(),
+      skipTo: () => this.#setSkipping(false),
+    })
     const { concurrency = 1 } = this.#options
     const handle = (record: ShareRecord) => this.#handle(record)
     const handling = this.#consumer
@@ -179,11 +192,23 @@ export class Worker<Value> {
     })
   }
 
-  /** A test cluster is about to skip time, in which the locks of waiting and of finished jobs would expire. */
+  /** A test cluster is about to skip time, in which the locks of running, waiting and finished jobs would expire. */
   async #giveUpLocks(): Promise<void> {
+    const running = { timeoutMs: SKIP_MS_MAX, timers: this.#client.activeTime, what: 'the running handlers' }
+    // A job that the test has just added arrives during this round trip, and so runs before the skip.
+    await withinLimits(running, (signal) => this.#client.metadata.refresh({ signal: signal! })).catch(() => {})
+    this.#setSkipping(true)
+    await withinLimits(running, async (signal) => {
+      while (this.#running.size > 0) await this.#handlerEnds.wait({ signal })
+    }).catch(() => {})
     await this.#waiting.storeHeld()
     const limits = { timeoutMs: STORE_MS_MAX, timers: this.#client.activeTime, what: 'acknowledgements' }
     await withinLimits(limits, () => this.#consumer.commit()).catch(() => {})
+  }
+
+  #setSkipping(isSkipping: boolean): void {
+    this.#isSkipping = isSkipping
+    this.#consumer.setPaused(this.#isPaused)
   }
 
   /** Sets a topic up again after it was deleted. A failure is reported once, and retried. */
@@ -220,7 +245,7 @@ export class Worker<Value> {
       const turn = this.#consumer.share.next()
       if (turn !== null) await turn
       // Decoding, the rate limit or other handlers may have outlasted the lock.
-      if (!isAdmitted || record.signal.aborted || this.#parts.pausing.isPaused || this.#closing.signal.aborted)
+      if (!isAdmitted || record.signal.aborted || this.#isPaused || this.#closing.signal.aborted)
         return void record.handBack()
       job = new DeliveredJob(record, { value: value as Value, context: this.#context })
       return await this.#attempt(record, job)
@@ -229,6 +254,7 @@ export class Worker<Value> {
     } finally {
       this.#running.delete(record)
       this.#finishing.delete(record)
+      if (this.#isSkipping) this.#handlerEnds.notifyAll()
     }
   }
 
