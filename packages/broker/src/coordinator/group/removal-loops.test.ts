@@ -9,12 +9,22 @@ const CAUSES = {
   '=': 'member-replaced',
   '-': 'member-left',
   '~': 'member-left',
+  '.': 'member-left',
+  '*': 'member-joined',
   '!': 'session-expired',
   '?': 'rebalance-timed-out',
   '&': 'sync-timed-out',
 } as const
 
-/** A word such as `+a1` is a cause, the member's connection, and a number that makes its id unique. Capitals are in another group. */
+const REASONS: Readonly<Record<string, string>> = {
+  '~': 'consumer poll timeout has expired.',
+  '.': 'the consumer unsubscribed from all topics',
+}
+
+/**
+ * A word such as `+a1` is a cause, the member's client, and a number that makes its id unique. Capitals are in another
+ * group. A word takes a second, which is the poll interval, unless the member has joined with `*`.
+ */
 const CASES: [rule: string, script: string, found: string][] = [
   ['three removals in a row', '+a1 !a1 +a2 ?a2 +a3 &a3 +a4 !a4', 'loop loop'],
   ['a commit ends the streak', '+a1 !a1 +a2 !a2 commit +a3 !a3 +a4 !a4', ''],
@@ -24,7 +34,10 @@ const CASES: [rule: string, script: string, found: string][] = [
   ['restarts', '+a1 -a1 +b1 -b1 +c1 -c1 +d1 -d1 +e1', ''],
   ['returns on one connection', '+a1 -a1 +a2 -a2 =a3 -a3 +a4 !a4', 'returned returned returned loop loop'],
   ['a return counts once', '+a1 -a1 +a2 +a3', 'returned'],
-  ['leaves that say that the application was too slow', '+a1 ~a1 +b1 ~b1 +c1 ~c1', 'loop'],
+  ['leaves that say that the application was too slow', '+a1 ~a1 +a2 ~a2 +a3 ~a3', 'loop'],
+  ['leaves with another reason', '+a1 .a1 +a2 .a2 +a3 .a3 +a4', ''],
+  ['leaves long before the end of the poll interval', '*a1 -a1 *a2 -a2 *a3 -a3 *a4', ''],
+  ['an autoscaler that kills its members', '+a1 +b1 !b1 +c1 !c1 +d1 !d1 +e1 !e1', ''],
   ['two groups', '+a1 !a1 +A2 !A2 +a3 !a3 +A4 -A4 +a5', ''],
   ['a share group', 'share +a1 !a1 +a2 !a2 +a3 !a3', ''],
 ]
@@ -45,7 +58,9 @@ for (const [rule, script, expected] of CASES) {
         name: word === word.toLowerCase() ? 'g' : 'other',
         memberId: word.slice(1),
         connectionId: word.toLowerCase().charCodeAt(1),
-        reason: word[0] === '~' ? 'consumer poll timeout has expired.' : null,
+        client: { clientId: 'app', clientHost: word[1]! },
+        reason: REASONS[word[0]!] ?? null,
+        timeoutMs: word[0] === '*' ? 300_000 : 1_000,
         // Only the first member has had partitions.
         partitions: word.slice(1) === 'a1' ? [0, 1, 2, 3].map((partition) => ({ topic: 't', partition })) : [],
       }

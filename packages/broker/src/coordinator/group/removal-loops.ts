@@ -3,7 +3,8 @@
  * members are removed again and again while it commits nothing new.
  *
  * A removal continues a streak only if its member has joined since the streak's last removal. So the members that a
- * deployment or a failed machine takes away count once, however many they are.
+ * deployment or a failed machine takes away count once, however many they are. A streak is a loop only if it
+ * removes a client again, because an autoscaler may kill one new process after another while the group is idle.
  */
 import { BoundedMap } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -15,9 +16,9 @@ export const LOOP_REMOVALS_MIN = 3
 export const STREAK_GAP_MS_MAX = 3_600_000
 /** Removals within this time count as one, so that a group's offsets are not added up for each of 1,000 members. */
 const TOGETHER_MS = 500
-/** The limit on the streaks, and on the connections whose member has left. */
+/** The limit on the streaks, and on the connections of members. */
 const REMEMBERED_MAX = 10_000
-/** The latest joins that a streak remembers. */
+/** The latest joins, and the latest removed clients, that a streak remembers. */
 const JOINS_MAX = 16
 const PARTITIONS_MAX = 3
 
@@ -31,6 +32,8 @@ interface Streak {
   readonly position: number
   /** The digests of the members that have joined since `lastMs`. */
   readonly joined: string[]
+  /** The digests of the clients that it has removed. */
+  readonly clients: readonly string[]
   readonly partitions: CoordinatorEvent['partitions']
 }
 
@@ -51,6 +54,8 @@ export class RemovalLoops {
   readonly #streaks = new BoundedMap<string, Streak>(REMEMBERED_MAX)
   /** By connection id. */
   readonly #left = new BoundedMap<number, Removal>(REMEMBERED_MAX)
+  /** By connection id, the time before which its member cannot have exceeded its poll interval. */
+  readonly #youngUntilMs = new BoundedMap<number, number>(REMEMBERED_MAX)
 
   constructor(options: RemovalLoopsOptions) {
     this.#options = options
@@ -64,8 +69,13 @@ export class RemovalLoops {
     const own = { group: digestOf(event.name), member: digestOf(memberId), partitions }
     if (TIMEOUTS.has(cause) || (cause === 'member-left' && TOO_SLOW.test(event.reason ?? '')))
       return [event, ...this.#removed(own, event)]
-    if (cause === 'member-left') this.#left.set(connectionId!, own)
+    const nowMs = this.#options.clock.monotonicMs()
+    // An application that unsubscribes and subscribes again also keeps its connection.
+    if (cause === 'member-left' && !event.reason && nowMs >= (this.#youngUntilMs.get(connectionId!) ?? nowMs))
+      this.#left.set(connectionId!, own)
     if (cause !== 'member-joined' && cause !== 'member-replaced') return [event]
+    // Half of it, because a client may join in the background, after its last poll.
+    this.#youngUntilMs.set(connectionId!, nowMs + (event.timeoutMs ?? 0) / 2)
     const left = this.#left.get(connectionId!)
     this.#left.delete(connectionId!)
     const events: CoordinatorEvent[] =
@@ -85,8 +95,10 @@ export class RemovalLoops {
     if (last?.joined.includes(member) === false) return []
     const count = (last?.count ?? 0) + 1
     const partitions = held?.length ? held : last?.partitions
-    this.#streaks.set(group, { count, lastMs: nowMs, position, joined: [], partitions })
-    if (count < LOOP_REMOVALS_MIN) return []
+    const removed = digestOf(`${client?.clientHost} ${client?.clientId}`)
+    const clients = [...(last?.clients ?? []), removed].slice(-JOINS_MAX)
+    this.#streaks.set(group, { count, lastMs: nowMs, position, joined: [], clients, partitions })
+    if (count < LOOP_REMOVALS_MIN || !last!.clients.includes(removed)) return []
     return [{ cause: 'removal-loop', name, client, partitions, offsets: position, timeoutMs: nowMs - last!.lastMs }]
   }
 }
