@@ -55,8 +55,6 @@ const CASES: [api: string, request: object, reply: object, events: string][] = [
   ['ConsumerGroupHeartbeat', {}, top('UNRELEASED_INSTANCE_ID'), 'instance-conflict g UNRELEASED_INSTANCE_ID pod'],
   ['ShareGroupHeartbeat', {}, top('GROUP_ID_NOT_FOUND'), 'join-rejected g GROUP_ID_NOT_FOUND why'],
   ['StreamsGroupHeartbeat', { memberEpoch: 3 }, top('GROUP_ID_NOT_FOUND'), ''],
-  ['OffsetDelete', {}, partitions('GROUP_SUBSCRIBED_TO_TOPIC'), 'offsets-deleted g t0 0 t1 0'],
-  ['OffsetDelete', {}, top('GROUP_AUTHORIZATION_FAILED'), ''],
   [
     'DeleteShareGroupOffsets',
     {},

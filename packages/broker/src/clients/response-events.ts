@@ -15,7 +15,6 @@ import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import type { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import type { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
-import type { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
 import type { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import type { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
 import type { CoordinatorEvent } from '../coordinator/runtime/events.ts'
@@ -83,21 +82,8 @@ function conflictOf(name: string, { code, instanceId }: { code: number; instance
   return CONFLICTS.has(code) ? [{ cause: 'instance-conflict', name, error: errorName(code), instanceId }] : NONE
 }
 
-const ofOffsetDelete: Finder<typeof OffsetDelete> = ({ groupId }, { topics = [] }) =>
-  deletionOf(
-    groupId,
-    topics.flatMap(({ name: topic, partitions = [] }) =>
-      partitions.filter(isDone).map(({ partitionIndex: partition }) => ({ topic, partition })),
-    ),
-  )
-
-const ofShareDelete: Finder<typeof DeleteShareGroupOffsets> = ({ groupId }, { responses = [] }) =>
-  deletionOf(
-    groupId,
-    responses.filter(isDone).map(({ topicName: topic }) => ({ topic })),
-  )
-
-function deletionOf(name: string, partitions: NonNullable<Found['partitions']>): readonly Found[] {
+const ofShareDelete: Finder<typeof DeleteShareGroupOffsets> = ({ groupId: name }, { responses = [] }) => {
+  const partitions = responses.filter(isDone).map(({ topicName: topic }) => ({ topic }))
   return partitions.length === 0 ? NONE : [{ cause: 'offsets-deleted', name, partitions }]
 }
 
@@ -117,7 +103,6 @@ export const EVENT_FINDERS = {
   ConsumerGroupHeartbeat: ofHeartbeat,
   ShareGroupHeartbeat: ofHeartbeat,
   StreamsGroupHeartbeat: ofHeartbeat,
-  OffsetDelete: ofOffsetDelete,
   DeleteShareGroupOffsets: ofShareDelete,
   DeleteGroups: ofGroupDelete,
 } as { readonly [api: string]: ((request: object, reply: object) => readonly Found[]) | undefined }

@@ -6,10 +6,10 @@
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
-import type { DeleteReply } from '../coordinator/group/offset-requests.ts'
+import type { DeleteReply, DeleteRequest } from '../coordinator/group/offset-requests.ts'
 import { type CheckedTopic, checkTopics, codesOf, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { rejectWith } from './request/group-requests.ts'
+import { rejectWith, senderOf } from './request/group-requests.ts'
 import { type Handler, type ServedApi, serve } from './request/handler.ts'
 
 type Request = RequestOf<typeof OffsetDelete>
@@ -21,7 +21,7 @@ export function offsetDelete(parts: Pick<BrokerParts, 'groups' | 'image'>): Serv
   const handle: Handler<typeof OffsetDelete> = (context, request) => {
     if (!context.authorize('delete', 'group', request.groupId)) return rejectWith('GROUP_AUTHORIZATION_FAILED')
     const checked = checkTopics({ image: parts.image(), context, byId: false }, request.topics)
-    return remove(parts, { ...request, topics: permitted(checked) }, checked)
+    return remove(parts, { ...request, topics: permitted(checked), sender: senderOf(context) }, checked)
   }
   return serve(OffsetDelete, handle, (_, { code }) => ({ errorCode: code, topics: [] }))
 }
@@ -29,7 +29,7 @@ export function offsetDelete(parts: Pick<BrokerParts, 'groups' | 'image'>): Serv
 /** Deletes the offsets. If there is a group-level error, the response contains no partitions. */
 async function remove(
   { groups }: Pick<BrokerParts, 'groups'>,
-  request: Request,
+  request: DeleteRequest,
   checked: readonly CheckedTopic<Request['topics'][number]>[],
 ): Promise<Response> {
   if (request.groupId === '') throw new ProtocolError('INVALID_GROUP_ID')

@@ -173,6 +173,8 @@ test(
     await ottla('cluster reassign /file --execute', { file: JSON.stringify({ version: 1, partitions }) })
     while ((await coordinator()) !== next) await time.sleep(1_000)
     assert.deepEqual(await explain(), before)
+    await ottla('group delete-offsets g --topic a')
+    assert.match((await explain())[0]!, /^1 \S+ \(\w+\) deleted the offsets of a:0, a:1\.$/)
     await ottla('group delete g')
     assert.match((await explain('group describe g', 4))[0]!, /^1 \S+ \(\w+\) deleted the group and its offsets\.$/)
   }),

@@ -11,8 +11,7 @@
  */
 
 import type { ImageChange } from '@ottla/metadata'
-import { errorCode, ProtocolError, type RequestOf } from '@ottla/protocol'
-import type { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
+import { errorCode, ProtocolError } from '@ottla/protocol'
 import {
   type CoordinatorRecord,
   type Machine,
@@ -67,6 +66,7 @@ import {
   commitInTransaction,
   commitOffsets,
   type DeleteReply,
+  type DeleteRequest,
   deleteOffsets,
   type FetchGroupReply,
   type FetchGroupRequest,
@@ -344,7 +344,7 @@ export class GroupMachine implements Machine {
     return fetchOffsets(this.#owner, request)
   }
 
-  deleteOffsets(request: RequestOf<typeof OffsetDelete>, ticket: Ticket<DeleteReply>): Step {
+  deleteOffsets(request: DeleteRequest, ticket: Ticket<DeleteReply>): Step {
     return deleteOffsets(this.#owner, request, ticket)
   }
 

@@ -218,6 +218,16 @@ test('in a group that has had members, a tool is reported whichever way it moves
   )
 })
 
+test('a deletion reports only the offsets that existed', () => {
+  const fixture = new GroupMachineFixture()
+  fixture.commit({ partition: 1 })
+  fixture.commit({ partition: 2 })
+  fixture.deleteOffsets([0])
+  assert.deepEqual(takeEvents(fixture.transcript), [])
+  fixture.deleteOffsets([0, 1])
+  assert.deepEqual(takeEvents(fixture.transcript), ['offsets-deleted t:1'])
+})
+
 test('expired offsets are reported with their group', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ group: 'old', partition: 1 })

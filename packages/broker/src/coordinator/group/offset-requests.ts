@@ -8,6 +8,7 @@ import { type ErrorName, errorCode, ProtocolError, type RequestOf, type Response
 import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import type { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
+import type { EventPartition, EventSender } from '../runtime/events.ts'
 import {
   type CoordinatorRecord,
   rejectAndStartTimers,
@@ -46,6 +47,7 @@ export interface FetchGroupReply {
   readonly errorCode: number
 }
 
+export type DeleteRequest = RequestOf<typeof OffsetDelete> & { readonly sender?: EventSender }
 export type DeleteReply = ResponseInputOf<typeof OffsetDelete>
 
 interface OffsetOwner {
@@ -208,7 +210,7 @@ export function fetchOffsets(
 
 export function deleteOffsets(
   { groups, offsets, environment }: OffsetOwner,
-  { groupId, topics }: RequestOf<typeof OffsetDelete>,
+  { groupId, topics, sender }: DeleteRequest,
   ticket: Ticket<DeleteReply>,
 ): Step {
   const group = groups.get(groupId)
@@ -217,10 +219,14 @@ export function deleteOffsets(
     return step({ responses: [respond(ticket, { errorCode: errorCode(error ?? 'GROUP_ID_NOT_FOUND'), topics: [] })] })
   }
   const records: CoordinatorRecord[] = []
+  const deleted: EventPartition[] = []
   const replies = topics.map(({ name, partitions }) => {
     const isInUse = isSubscribed(group, name)
     for (const { partitionIndex } of isInUse ? [] : partitions) {
-      records.push(...offsets.tombstone(groupId, name, partitionIndex))
+      for (const tombstone of offsets.tombstone(groupId, name, partitionIndex)) {
+        records.push(tombstone)
+        deleted.push({ topic: name, partition: partitionIndex })
+      }
     }
     const code = errorCode(isInUse ? 'GROUP_SUBSCRIBED_TO_TOPIC' : 'NONE')
     return { name, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: code })) }
@@ -231,7 +237,9 @@ export function deleteOffsets(
     offsets.reading(groupId, true).requiredHighWatermark,
   )
   const responses = [respond(ticket, { errorCode: errorCode('NONE'), topics: replies })]
-  return step({ records, responses, requiredHighWatermark })
+  const event = { cause: 'offsets-deleted', name: groupId, client: sender, principal: sender?.principal } as const
+  const events = deleted.length === 0 ? [] : [{ ...event, partitions: deleted }]
+  return step({ records, responses, events, requiredHighWatermark })
 }
 
 /**
