@@ -58,6 +58,10 @@ const CASES: [event: Partial<RecentEvent>, text: string][] = [
     'a (User:ops, h), which is not a member, reset t:0 from 10 to 50, 3 more.',
   ],
   [{ cause: 'offsets-reset', ...topic }, 'a (h), which is not a member, reset t.'],
+  [
+    { cause: 'commit-rejected', error: 'STALE_MEMBER_EPOCH' },
+    'A commit of a (h) was refused, because the group had rebalanced. Its records may be read again.',
+  ],
   [{ cause: 'offsets-deleted', ...topic }, 'a (h) deleted the offsets of t.'],
   [
     { cause: 'transaction-timed-out', clients: [], timeoutMs: 6 },

@@ -77,6 +77,11 @@ const COMMIT_REJECTIONS: Readonly<Record<string, string>> = {
   OFFSET_METADATA_TOO_LARGE: 'its metadata exceeded offset.metadata.max.bytes',
 }
 
+/** After another error, the client is still a member, and can commit the same records later. */
+function isCommitFinal({ error }: Pick<RecentEvent, 'error'>): boolean {
+  return error === 'UNKNOWN_MEMBER_ID' || error === 'GROUP_ID_NOT_FOUND' || error === 'FENCED_INSTANCE_ID'
+}
+
 function joinRejection({ event: { error }, timeout }: EventWords): string {
   const reasons: Readonly<Record<string, string>> = {
     INCONSISTENT_GROUP_PROTOCOL: 'it has no protocol or assignor in common with the members',
@@ -125,7 +130,7 @@ export const ENGLISH_EVENTS: EventLanguage = {
     'instance-conflict': (words) =>
       `${words.who} ${was(words)} fenced, because another process uses the group.instance.id ${words.event.instanceId}.`,
     'commit-rejected': ({ who, event }) =>
-      `A commit of ${who} was refused, because ${COMMIT_REJECTIONS[event.error ?? ''] ?? `of ${event.error}`}. Its records are read again.`,
+      `A commit of ${who} was refused, because ${COMMIT_REJECTIONS[event.error ?? ''] ?? `of ${event.error}`}. Its records ${isCommitFinal(event) ? 'are' : 'may be'} read again.`,
     'reset-rejected': ({ who }) =>
       `A commit of ${who}, which is not a member, was refused, because the group had members.`,
     'offsets-reset': ({ who, moves }) => `${who}, which is not a member, reset ${moves}.`,

@@ -38,7 +38,7 @@ export const chineseEvents: typeof englishEvents = {
       'join-rejected': ({ who, event }) => `${who} 无法加入：${event.error}。`,
       'instance-conflict': ({ who, event }) =>
         `${who} 被拒绝，因为另一个进程在使用 group.instance.id ${event.instanceId}。`,
-      'commit-rejected': ({ who, event }) => `${who} 的提交被拒绝（${event.error}），这些消息会被再次读取。`,
+      'commit-rejected': ({ who, event }) => `${who} 的提交被拒绝（${event.error}），这些消息可能会被再次读取。`,
       'reset-rejected': ({ who }) => `${who} 不是成员，而消费组有成员，因此它的提交被拒绝。`,
       'offsets-reset': ({ who, moves }) => `非成员 ${who} 重置了 offset：${moves}。`,
       'offsets-deleted': ({ who, places }) => `${who} 删除了${places === '' ? '消费组及其' : ` ${places} 的`} offset。`,
