@@ -12,11 +12,11 @@ const fetchOf = (offset: number, partition = 0) => {
   return { ...NAME, topic: 't', partition, offset, nearestOffset: offset < 50 ? 50 : 100 }
 }
 
-/** The log has the offsets 50 to 100. Each group is named after its committed offset. */
-function open(groups: readonly (number | null)[]) {
+/** The log has the offsets 50 to 100. Each group is named after its committed offset, with `!` if it has stopped. */
+function open(groups: readonly string[]) {
   const time = new FakeTime()
   const clients = new ClientTable(100)
-  for (const role of groups) clients.findOrAdd(NAME, { role: `${role}`, topic: 't', nowMs: 0 })
+  for (const role of groups) clients.findOrAdd(NAME, { role, topic: 't', nowMs: 0 })
   clients.findOrAdd(NAME, { role: '1', topic: 'other', nowMs: 0 })
   const events: CoordinatorEvent[] = []
   const sent: number[] = []
@@ -30,30 +30,41 @@ function open(groups: readonly (number | null)[]) {
     brokerId: 1,
     image: () => ({ topicsByName }) as unknown as MetadataImage,
     clients,
-    groups: { committedOffset: (groupId) => JSON.parse(groupId) },
+    groups: {
+      progressIn: (id) =>
+        id === 'elsewhere' ? null : { committed: Number.parseInt(id, 10), isStopped: id.endsWith('!') },
+    },
     lines: { send } as never,
     events: { record: (event) => events.push(event) },
   })
   return { time, reports, events, sent }
 }
 
-test('only the groups of the client whose committed offset is outside the log, or missing, get the event', () => {
-  const { reports, events } = open([-1, 0, 49, 50, 100, 101, null])
-  reports.receive([fetchOf(10), fetchOf(200), { ...fetchOf(10), clientId: 'another' }])
-  assert.deepEqual(
-    events.map(({ cause, name, offsets }) => `${name} ${cause} ${offsets}`),
-    [
-      '-1 records-missed 40',
-      '0 records-missed 40',
-      '49 records-missed 40',
-      '-1 offset-beyond-end 100',
-      '101 offset-beyond-end 100',
-    ],
-  )
+test('of the groups that share a client, only those that fit the fetch best get the event', () => {
+  const cases: [groups: string, offset: number, events: string][] = [
+    ['-1 3 10 10! 50 elsewhere', 10, '10 records-missed 40'],
+    ['-1 3 10!', 10, '10! records-missed 40'],
+    ['-1 0 3 4! 11 50', 10, '0 records-missed 40, 3 records-missed 40'],
+    ['-1 -1! 3! 50', 10, '-1 records-missed 40'],
+    ['3! 49 50 101 elsewhere', 10, ''],
+    ['-1 3 100 101 102!', 200, '101 offset-beyond-end 100'],
+  ]
+  for (const [groups, offset, expected] of cases) {
+    const { reports, events } = open(groups.split(' '))
+    reports.receive([fetchOf(offset), { ...fetchOf(offset), clientId: 'another' }])
+    assert.equal(events.map(({ cause, name, offsets }) => `${name} ${cause} ${offsets}`).join(', '), expected, groups)
+  }
+})
+
+test('a group without a commit is not blamed for the fetch of a group on another coordinator', (t) => {
+  const { reports, events } = open(['-1', 'elsewhere'])
+  reports.receive([fetchOf(10)])
+  t.todo('A group can be shown the missed records of another group')
+  assert.deepEqual(events, [])
 })
 
 test('the partitions of a response share an event, and a silent broker gets one bounded report at a time', async () => {
-  const { time, reports, events, sent } = open([10])
+  const { time, reports, events, sent } = open(['10'])
   for (const partition of [0, 1]) reports.report(fetchOf(10 + partition, partition))
   await time.run(1)
   assert.equal(events[0]!.offsets, 79)

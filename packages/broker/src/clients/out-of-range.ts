@@ -6,7 +6,7 @@
 
 import type { MetadataImage } from '@ottla/metadata'
 import { ReportOutOfRange } from '@ottla/protocol/apis/10072-report-out-of-range.ts'
-import { type GroupCoordinator, OFFSETS_TOPIC } from '../coordinator/group/group-coordinator.ts'
+import { type GroupCoordinator, OFFSETS_TOPIC, type PartitionProgress } from '../coordinator/group/group-coordinator.ts'
 import type { BrokerConnections } from '../coordinator/runtime/broker-connections.ts'
 import type { ClientTable } from './client-table.ts'
 import type { OutOfRangeFetch } from './connection-activity.ts'
@@ -19,7 +19,7 @@ export interface OutOfRangeOptions {
   readonly brokerId: number
   readonly image: () => MetadataImage
   readonly clients: Pick<ClientTable, 'groupsOf'>
-  readonly groups: Pick<GroupCoordinator, 'committedOffset'>
+  readonly groups: Pick<GroupCoordinator, 'progressIn'>
   readonly lines: Pick<BrokerConnections, 'send'>
   readonly events: Pick<EventHistory, 'record'>
 }
@@ -61,17 +61,11 @@ export class OutOfRangeReports {
     }
   }
 
-  /**
-   * Programs on one host may share a client id. A group whose committed offset is inside the log is therefore not
-   * blamed, and neither is one that has only sought back.
-   */
+  /** Programs on one host may share a client id, so only the groups that fit the fetch best are blamed. */
   #groupsOf(fetch: OutOfRangeFetch): string[] {
-    const { offset, nearestOffset } = fetch
-    return this.#options.clients.groupsOf(fetch, fetch.topic).filter((groupId) => {
-      const committed = this.#options.groups.committedOffset(groupId, fetch)
-      if (committed === null) return false
-      return committed < 0 || (offset < nearestOffset ? committed < nearestOffset : committed > nearestOffset)
-    })
+    const { clients, groups } = this.#options
+    const fits = Map.groupBy(clients.groupsOf(fetch, fetch.topic), (id) => fitOf(groups.progressIn(id, fetch), fetch))
+    return FITS.map((fit) => fits.get(fit)).find((found) => found !== undefined) ?? []
   }
 
   async #send(id: number, waiting: OutOfRangeFetch[]): Promise<void> {
@@ -86,4 +80,18 @@ export class OutOfRangeReports {
     }
     this.#waiting.delete(id)
   }
+}
+
+/** From the best to the worst. */
+const FITS = ['resumes', 'stopped-there', 'overtaken', 'uncommitted'] as const
+
+/** Returns null if the group cannot have lost its position, as when it has only sought back. */
+function fitOf(progress: PartitionProgress | null, fetch: OutOfRangeFetch): (typeof FITS)[number] | null {
+  if (progress === null) return null
+  const { committed, isStopped } = progress
+  const { offset, nearestOffset } = fetch
+  if (committed === offset) return isStopped ? 'stopped-there' : 'resumes'
+  if (isStopped) return null
+  if (committed < 0) return 'uncommitted'
+  return (offset < nearestOffset ? committed < offset : committed > nearestOffset) ? 'overtaken' : null
 }

@@ -21,6 +21,13 @@ import { StaleRequests } from './stale-requests.ts'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
 
+export interface PartitionProgress {
+  /** −1 if the group has no offset in the partition. */
+  readonly committed: number
+  /** Whether its members have left. Consumers that commit without subscribing are never members. */
+  readonly isStopped: boolean
+}
+
 export class GroupCoordinator extends Coordinator<GroupMachine> {
   /** The broker's settings, with the group's own overrides applied. */
   readonly settings: (groupId: string) => GroupSettings
@@ -106,11 +113,13 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     return sum
   }
 
-  /** Returns −1 if the group has no offset there, and null unless this broker coordinates the group. */
-  committedOffset(groupId: string, { topic, partition }: { topic: string; partition: number }): number | null {
+  /** Returns null unless this broker coordinates the group. */
+  progressIn(groupId: string, { topic, partition }: { topic: string; partition: number }): PartitionProgress | null {
     const machine = this.loadedMachine(groupId)
-    if (machine?.groups.has(groupId) !== true) return null
-    return machine.offsetsOf(groupId).get(topic)?.get(partition)?.offset ?? -1
+    const group = machine?.groups.get(groupId)
+    if (group === undefined) return null
+    const committed = machine!.offsetsOf(groupId).get(topic)?.get(partition)?.offset ?? -1
+    return { committed, isStopped: group.isEmpty() && Boolean(group.protocolType) }
   }
 
   override limits(): LimitUse[] {
