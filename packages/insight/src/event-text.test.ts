@@ -62,6 +62,8 @@ const CASES: [event: Partial<RecentEvent>, text: string][] = [
     { cause: 'commit-rejected', error: 'STALE_MEMBER_EPOCH' },
     'A commit of a (h) was refused, because the group had rebalanced. Its records may be read again.',
   ],
+  [{ cause: 'session-expired', timeoutMs: 90_000 }, 'a (h) was removed: no heartbeat for 90 s.'],
+  [{ cause: 'offsets-deleted', partitionCount: 2 }, 'a (h) deleted the offsets of hidden topics.'],
   [{ cause: 'offsets-deleted', ...topic }, 'a (h) deleted the offsets of t.'],
   [
     { cause: 'transaction-timed-out', clients: [], timeoutMs: 6 },

@@ -23,6 +23,8 @@ export interface EventLanguage {
   readonly someone: string
   readonly comma: string
   readonly andOthers: string
+  /** Stands for places of which the reader may describe none. */
+  readonly hidden: string
   more(count: number): string
   move(place: string, offsets: { readonly from: number | null; readonly to: number | null }): string
   summary(cause: string): string
@@ -44,13 +46,13 @@ export function eventText(event: RecentEvent, { language, span }: { language: Ev
   const [user, otherUser] = cause === 'member-removed' ? [null, principal] : [principal, null]
   const names = clients.map((one) => nameOf(one, user)).join(language.comma)
   const omitted = partitionCount - partitions.length
-  const list = (texts: readonly string[]): string =>
-    [...texts, ...(omitted > 0 ? [language.more(omitted)] : [])].join(language.comma)
+  const rest = partitions.length === 0 ? language.hidden : language.more(omitted)
+  const list = (texts: readonly string[]): string => [...texts, ...(omitted > 0 ? [rest] : [])].join(language.comma)
   const places = partitions.map(({ topic, partition }) => (partition === null ? topic : `${topic}:${partition}`))
   const words = {
     who: names === '' ? language.someone : `${names}${event.hasMoreClients ? language.andOthers : ''}`,
     other: other === null ? '' : nameOf(other, otherUser),
-    timeout: timeoutMs === null ? '' : span(timeoutMs),
+    timeout: timeoutMs === null ? '' : settingText(timeoutMs, span),
     places: list(places),
     moves: list(partitions.map(({ fromOffset: from, toOffset: to }, i) => language.move(places[i]!, { from, to }))),
     event,
@@ -58,6 +60,12 @@ export function eventText(event: RecentEvent, { language, span }: { language: Ev
   const sentence = language.sentences[cause]?.(words) ?? language.unknown(words.who, cause)
   const held = REMOVALS.includes(cause) && clients.length === 1 && partitionCount > 0 ? language.held(words.places) : ''
   return `${sentence}${held}${reason === null ? '' : language.reason(reason)}`
+}
+
+/** A reader looks for the value in a configuration, so 90 s must not be rounded to 2 min. */
+function settingText(ms: number, span: Span): string {
+  if (ms % 1_000 !== 0) return `${ms} ms`
+  return ms > 60_000 && ms % 60_000 !== 0 ? `${ms / 1_000} s` : span(ms)
 }
 
 /** Returns each advice once, that of the most recent event first. */
@@ -99,6 +107,7 @@ export const ENGLISH_EVENTS: EventLanguage = {
   someone: 'an unknown client',
   comma: ', ',
   andOthers: ' and others',
+  hidden: 'hidden topics',
   more: (count) => `${count} more`,
   move: (place, { from, to }) => `${place}${from === null ? '' : ` from ${from}`}${to === null ? '' : ` to ${to}`}`,
   summary: (cause) => `Earlier events of the kind ${cause}. The brokers' logs have their details.`,

@@ -214,7 +214,7 @@ test(
       (await explain('transaction describe import')).filter((line) => /^\d/.test(line)),
       [
         '1 second (app) took over this id, which fenced night (app).',
-        '1 A transaction of night (app) was aborted, because it exceeded its timeout of 7 min.',
+        '1 A transaction of night (app) was aborted, because it exceeded its timeout of 400 s.',
       ],
     )
   }),

@@ -14,6 +14,7 @@ export const chineseEvents: typeof englishEvents = {
     someone: '未知客户端',
     comma: '、',
     andOthers: ' 等',
+    hidden: '隐藏的主题',
     more: (count) => `另外 ${count} 个`,
     move: (place, { from, to }) => `${place}${from === null ? '' : ` 从 ${from}`}${to === null ? '' : ` 到 ${to}`}`,
     summary: (cause) => `更早的 ${cause} 事件。详情见 broker 的日志。`,
