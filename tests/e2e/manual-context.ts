@@ -26,6 +26,7 @@ const NAMES: Readonly<Record<string, string>> = {
   handle: HANDLER,
   insert: HANDLER,
   sendMail: HANDLER,
+  postMail: `async () => { console.log('${HANDLED}'); return new Response(null, { status: 429 }) }`,
   setAside: HANDLER,
   databaseIsBack: 'async () => {}',
 }
