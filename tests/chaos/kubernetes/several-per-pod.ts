@@ -1,5 +1,6 @@
-/** Grows a release of 0.3.0 to two brokers in each pod, and drains a node. */
+/** Grows an installation of the last release to two brokers in each pod, and drains a node. */
 import assert from 'node:assert/strict'
+import { releases } from '../../support/releases.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { oldChartIn, PATIENCE, Release } from './release.ts'
@@ -11,7 +12,7 @@ const IDS = [0, 1, 2, 1000, 1001, 1002]
 export async function severalPerPod(cluster: TestCluster): Promise<string> {
   using directory = new TempDirectory('several')
   await using release = await Release.prepare(cluster, 'several')
-  await release.deploy(['--set=etcd.enabled=true,brokers=3'], await oldChartIn(directory))
+  await release.deploy(['--set=etcd.enabled=true,brokers=3'], await oldChartIn(directory, releases().at(-1)!.commit))
   await release.ottla(['topic', 'create', 'old', '--partitions', '6'])
   await release.ottla(['produce', 'old'], 'first\n')
   await release.deploy(['--reuse-values', '--set=brokersPerPod=2'])

@@ -4,7 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { cpSync, globSync, readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { parseProperties } from '@ottla/base'
 import { parseAllDocuments } from 'yaml'
@@ -333,4 +336,38 @@ test('an upgrade removes the partition that Kubernetes has added to a StatefulSe
   const upgraded = { ...installed, ...setOf(await render({}), 'broker').spec.updateStrategy }
   t.todo('A pod that is deleted during a stopped rollout can get the bad settings')
   assert.equal(upgraded.rollingUpdate?.partition, undefined)
+})
+
+/** Runs only the chart's validation, with an API server that has only this StatefulSet. */
+async function validateOver(set: Rendered): Promise<void> {
+  using chart = new TempDirectory('chart')
+  cpSync(CHART, chart.path, { recursive: true, filter: (path) => !/templates\/(?!validate).*\.(yaml|txt)$/.test(path) })
+  const resources = [{ name: 'statefulsets', kind: 'StatefulSet', namespaced: true }]
+  const responses: Record<string, object> = {
+    '/version': { major: '1', minor: '34', gitVersion: 'v1.34.0' },
+    '/apis': {
+      kind: 'APIGroupList',
+      groups: [{ name: 'apps', versions: [{ groupVersion: 'apps/v1', version: 'v1' }] }],
+    },
+    '/apis/apps/v1': { kind: 'APIResourceList', groupVersion: 'apps/v1', resources },
+    [`/apis/apps/v1/namespaces/kafka/statefulsets/${set.metadata.name}`]: set,
+  }
+  await using server = createServer(({ url }, response) => {
+    const body = responses[url!.split('?')[0]!]
+    response.writeHead(body === undefined ? 404 : 200, { 'content-type': 'application/json' }).end(JSON.stringify(body))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const connection = ['--dry-run=server', '--kubeconfig=/dev/null', `--kube-apiserver=${address}`]
+  await render({}, { files: [THREE_BROKERS, ...connection], chart: chart.path })
+}
+
+test('the brokers of a chart before 0.7.0 are upgraded only while they are stopped', HELM, async () => {
+  const current = setOf(await render({}, { files: [THREE_BROKERS] }), 'broker')
+  const old = structuredClone(current)
+  delete old.metadata.annotations['ottla/min-in-sync']
+  const status = { readyReplicas: 3 }
+  await assert.rejects(validateOver({ ...old, status }), /upgrade to the chart and image of 1\.1\.0 first/)
+  const stopped = { ...old, spec: { ...old.spec, replicas: 0 }, status: { replicas: 0 } }
+  for (const set of [stopped, { ...current, status }]) await validateOver(set)
 })

@@ -82,6 +82,10 @@
   {{- if ne $installed (include "ottla.layout" $) }}
     {{- fail (printf "Cannot change the metadata store or TLS of a running release (%s): install a second release, and migrate the topics" $installed) }}
   {{- end }}
+  {{- /* The pods of the charts up to 0.6.0 cannot restart without a ConfigMap that this chart deletes. */}}
+  {{- if and (.status).readyReplicas (not (hasKey .metadata.annotations "ottla/min-in-sync")) }}
+    {{- fail "Cannot upgrade the running brokers of a chart before 0.7.0: upgrade to the chart and image of 1.1.0 first, and let that rollout end" }}
+  {{- end }}
 {{- else }}
   {{- /* Under another name, an upgrade would replace the running brokers with new ones on empty volumes. */}}
   {{- if .Release.IsUpgrade }}
