@@ -1,6 +1,6 @@
 /**
- * Lets the client of release 0.3.0 and today's client take turns on one queue, as in an upgrade, an overlap and a
- * rollback.
+ * Lets released clients and today's client take turns on one queue. The last release may overlap with today's, and take
+ * over again. Release 0.3.0, whose schedules have another format, only leaves its queues behind.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,17 +9,20 @@ import { systemClock, systemTimers } from '@ottla/base/time'
 import { type ClientEvent, formats } from '@ottla/client'
 import { Kafka } from '@ottla/client/kafka'
 import { TestCluster } from '@ottla/testing'
-import { commandOf, releases } from '../../support/releases.ts'
+import { commandOf, type Release, releases } from '../../support/releases.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
 const DAY_MS = 24 * 3_600_000
 const TICK = { name: 'ticks', everyMs: 200 }
 const DEFINITION = { value: formats.text, result: formats.text }
 
-const command = pathToFileURL(await commandOf(releases().find(({ name }) => name === '0.3.0')!.commit))
-const { Kafka: Released } = (await import(new URL('../../client/src/kafka.ts', command).href)) as {
-  Kafka: typeof Kafka
+async function clientOf({ commit }: Release): Promise<typeof Kafka> {
+  const command = pathToFileURL(await commandOf(commit))
+  return (await import(new URL('../../client/src/kafka.ts', command).href)).Kafka
 }
+
+const Old = await clientOf(releases().find(({ name }) => name === '0.3.0')!)
+const Last = await clientOf(releases().at(-1)!)
 
 async function startFixture() {
   const stack = new AsyncDisposableStack()
@@ -48,41 +51,32 @@ for (const [rule, deployments, days] of [
   [
     'an upgrade adds no job, and a rollback adds none either',
     [
-      [Released, '01-05', 10],
-      [Released, '01-11', 10],
+      [Old, '01-05', 10],
+      [Old, '01-11', 10],
       [Kafka, '01-20', 10],
-      [Released, '01-25', 10],
+      [Last, '01-25', 10],
     ],
     ['01-10'],
   ],
   [
     'an upgrade and a rollback make up a missed slot',
     [
-      [Released, '01-05', 10],
-      [Released, '01-11', 10],
+      [Old, '01-05', 10],
+      [Old, '01-11', 10],
       [Kafka, '02-11', 10],
-      [Released, '03-11', 10],
+      [Last, '03-11', 10],
     ],
     ['01-10', '02-10', '03-10'],
   ],
   [
     'an upgrade that also moves the schedule adds no job for the past',
     [
-      [Released, '01-05', 10],
-      [Released, '01-11', 10],
+      [Old, '01-05', 10],
+      [Old, '01-11', 10],
       [Kafka, '01-20', 15],
       [Kafka, '02-16', 15],
     ],
     ['01-10', '02-15'],
-  ],
-  [
-    'a definition that 0.3.0 has replaced has no missed slots when it returns',
-    [
-      [Kafka, '01-20', 15],
-      [Released, '02-11', 10],
-      [Kafka, '02-20', 15],
-    ],
-    ['02-10'],
   ],
 ] as const) {
   test(rule, async () => {
@@ -102,8 +96,8 @@ for (const [rule, deployments, days] of [
 test('an upgrade that also adds a day to the schedule adds no job for the past', async (t) => {
   await using fixture = await startFixture()
   for (const [Client, day, days] of [
-    [Released, '01-05', '10'],
-    [Released, '01-11', '10'],
+    [Old, '01-05', '10'],
+    [Old, '01-11', '10'],
     [Kafka, '01-20', '10,15'],
   ] as const) {
     const { kafka, queue } = fixture.open(Client, `2025-${day}T12:00:00Z`)
@@ -123,7 +117,7 @@ test('each slot gets one job while processes of both releases start, overlap and
     await until(async () => (await fixture.slots()).at(-1)! > untilMs)
   }
   let running: Kafka | null = null
-  for (const Client of [Released, Kafka, Released, Kafka]) {
+  for (const Client of [Last, Kafka, Last, Kafka]) {
     const { kafka, queue } = fixture.open(Client)
     await queue.schedule('tick', TICK)
     await passSlots()
@@ -140,8 +134,8 @@ test('each slot gets one job while processes of both releases start, overlap and
 })
 
 for (const [direction, First, Second] of [
-  ['an upgrade', Released, Kafka],
-  ['a rollback', Kafka, Released],
+  ['an upgrade from 0.3.0', Old, Kafka],
+  ['a rollback', Kafka, Last],
 ] as const) {
   test(`ids, results, delayed jobs and retries continue after ${direction}`, async () => {
     await using fixture = await startFixture()
@@ -196,7 +190,7 @@ for (const [direction, First, Second] of [
   })
 }
 
-test('a worker of 0.3.0 continues the copies of postponed and blocked jobs, with their attempts and results', async () => {
+test('a worker of the last release continues the copies of postponed and blocked jobs, with their attempts and results', async () => {
   await using fixture = await startFixture()
   const { kafka, queue } = fixture.open(Kafka)
   const added = [await queue.add('postponed', { id: 'a' }), await queue.add('blocked')]
@@ -207,7 +201,7 @@ test('a worker of 0.3.0 continues the copies of postponed and blocked jobs, with
   await fixture.cluster.caughtUp('mails')
   await kafka.close()
   await fixture.cluster.advanceClock(300_000)
-  const released = fixture.open(Released).queue
+  const released = fixture.open(Last).queue
   void released.work(({ value, attempt, id, offset }) => `${value} ${attempt} ${id} ${offset}`)
   assert.deepEqual(await Promise.all(added.map((job) => released.result(job))), [
     `postponed 1 a ${added[0]!.offset}`,
@@ -215,9 +209,9 @@ test('a worker of 0.3.0 continues the copies of postponed and blocked jobs, with
   ])
 })
 
-test('a caller of 0.3.0 learns that a result was rejected', async () => {
+test('a caller of the last release learns that a result was rejected', async () => {
   await using fixture = await startFixture()
   void fixture.open(Kafka).queue.work(() => 'x'.repeat(2_000_000))
-  const { queue } = fixture.open(Released)
+  const { queue } = fixture.open(Last)
   await assert.rejects(queue.result(await queue.add('mail')), { name: 'JobFailedError', message: /has finished/ })
 })
