@@ -10,7 +10,7 @@ import { untilIsr } from '../../support/broker-cluster.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { needs } from '../../support/debian.ts'
 import { assertAtLeast } from '../../support/least-work.ts'
-import { OTTLA } from '../../support/processes.ts'
+import { OTTLA, run } from '../../support/processes.ts'
 import { commandOf, releases } from '../../support/releases.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { UpgradeFixture } from './upgrade-fixture.ts'
@@ -84,15 +84,22 @@ test('an older cluster can roll only to the last release, and from there to this
 
 test('a group in super.users prevents the migration until it is removed, and the release can still start', async () => {
   using directory = new TempDirectory('upgrade-groups')
-  const start = (ottla: string, superUsers: string): Promise<BrokerProcess> => {
+  const settingsWith = (superUsers: string): string => {
     const authorizer = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer'
-    const settings = directory.write('server.properties', [authorizer, `super.users=${superUsers}`])
-    return BrokerProcess.start({ ottla, dataDir: directory.of('data'), args: [settings] })
+    return directory.write('server.properties', [authorizer, `super.users=${superUsers}`])
   }
+  const dataDir = directory.of('data')
+  const start = (ottla: string, superUsers: string) =>
+    BrokerProcess.start({ ottla, dataDir, args: [settingsWith(superUsers)] })
+  const check = (superUsers: string) => run(OTTLA, ['start', settingsWith(superUsers), '--data', dataDir, '--check'])
   const [withGroup, withoutGroup] = ['User:ANONYMOUS;Group:staff', 'User:ANONYMOUS']
   await (await start(lastOlder, withGroup)).kill()
-  await assert.rejects(start(OTTLA, withGroup), { errors: /would take effect: Group:staff in super\.users/ })
+  const refusal = /would take effect: Group:staff in super\.users/
+  assert.match((await check(withGroup)).errors, refusal)
+  assert.equal((await check(withoutGroup)).exitCode, 0)
+  await assert.rejects(start(OTTLA, withGroup), { errors: refusal })
   await (await start(lastOlder, withGroup)).stop()
   await using upgraded = await start(OTTLA, withoutGroup)
   await upgraded.untilPrinted(/metadata-store\.level-raised/)
+  assert.equal((await check(withGroup)).exitCode, 0)
 })

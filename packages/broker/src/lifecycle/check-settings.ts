@@ -1,11 +1,13 @@
 /**
  * Checks what a broker can reject at startup without its cluster: the settings, the first users, the certificates,
- * keytabs and password files, and the ACLs in its own metadata. It binds no port, and takes no lock.
+ * keytabs and password files, and the ACLs and the level in its own metadata. It binds no port, and takes no lock.
  */
 import { errorMessageOf } from '@ottla/base'
 import { type BrokerConfig, type IgnoredKey, type MetadataStoreLocation, parseMetadataStore } from '@ottla/config'
+import { CLUSTER_KEY, FEATURES_KEY, imageOf, type MetadataImage, type StoreEntry } from '@ottla/metadata'
 import { STORE_FILE_NAME } from '@ottla/metadata/thread'
 import { readCopies } from '../cluster/history/copy-files.ts'
+import { checkGrantsNothing } from '../legacy/metadata-levels.ts'
 import { addedUser } from '../security/sasl/added-users.ts'
 import { ACL_PREFIX, unenforcedAcls } from '../security/unenforced-acls.ts'
 import { type BrokerPorts, configFor, type StartOptions } from '../start-options.ts'
@@ -18,7 +20,7 @@ interface CheckOptions {
   readonly sharedDirectory?: string | undefined
 }
 
-/** Resolves with the settings that have no effect. Rejects with ConfigError or DiskError. */
+/** Resolves with the settings that have no effect. Rejects with ConfigError, DiskError or UnsupportedFeatureError. */
 export async function checkSettings(
   options: StartOptions,
   { ports, hasLocalPeers, sharedDirectory }: CheckOptions,
@@ -40,33 +42,43 @@ export async function checkSettings(
     opened.use(await listenerSecurity(securityProtocol, { ...shared, name, isBetweenBrokers }))
   }
   if (options.http?.tls === true) opened.use(await httpTls(ports, shared.config))
-  if (!config.hasAuthorizer) await checkNoAcls(config, sharedDirectory, ports)
+  await checkAccess(config, sharedDirectory, ports)
   return ignored
 }
 
-async function checkNoAcls(
+async function checkAccess(
   config: BrokerConfig,
   sharedDirectory: string | undefined,
   ports: BrokerPorts,
 ): Promise<void> {
   for (const directory of [...config.logDirs, ...(sharedDirectory === undefined ? [] : [sharedDirectory])]) {
-    const count = await aclCountIn(directory, ports).catch((error) => {
+    const image = await accessImageIn(directory, ports).catch((error) => {
       ports.logger.warn(
-        `Cannot check whether the cluster has ACLs, which would need an authorizer: ${errorMessageOf(error)}. Run the check as the broker's user`,
+        `Cannot check the cluster's ACLs: ${errorMessageOf(error)}. Run the check as the broker's user`,
         { event: 'config.acls-unchecked' },
       )
-      return 0
+      return null
     })
-    if (count > 0) throw unenforcedAcls(count)
+    if (image === null) continue
+    if (!config.hasAuthorizer && image.acls.size > 0) throw unenforcedAcls(image.acls.size)
+    checkGrantsNothing(image, config)
   }
 }
 
+/** The image has no sessions, because the brokers that are running may stop before the start. */
+async function accessImageIn(directory: string, { disk }: BrokerPorts): Promise<MetadataImage> {
+  const entries = (await entriesIn(directory, disk)).filter(
+    ({ key }) => key === CLUSTER_KEY || key === FEATURES_KEY || key.startsWith(ACL_PREFIX),
+  )
+  return imageOf({ revision: entries.reduce((latest, { revision }) => Math.max(latest, revision), 0), entries })
+}
+
 /** Reads the directory's latest copy of an external store, or else its embedded store. */
-async function aclCountIn(directory: string, { disk }: BrokerPorts): Promise<number> {
+async function entriesIn(directory: string, disk: BrokerPorts['disk']): Promise<readonly StoreEntry[]> {
   const [copy] = readCopies(disk, directory).toSorted((a, b) => b.sequence - a.sequence)
-  if (copy !== undefined) return copy.snapshot.entries.filter(({ key }) => key.startsWith(ACL_PREFIX)).length
+  if (copy !== undefined) return copy.snapshot.entries
   const path = `${directory}/${STORE_FILE_NAME}`
-  return disk.exists(path) ? (await import('@ottla/metadata/sqlite')).countKeys(path, ACL_PREFIX) : 0
+  return disk.exists(path) ? (await import('@ottla/metadata/sqlite')).readEntries(path) : []
 }
 
 function filesOf(store: MetadataStoreLocation): (string | null | undefined)[] {

@@ -29,6 +29,7 @@ import {
   type MetadataStore,
   type Snapshot,
   StoreBroken,
+  type StoreEntry,
   type WatchEvent,
 } from './metadata-store.ts'
 
@@ -89,12 +90,11 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
   }
 }
 
-/** Counts the keys with this prefix. It changes nothing, so the store may be open in another process. */
-export function countKeys(path: string, prefix: string): number {
+/** Reads all entries. It changes nothing, so the store may be open in another process. */
+export function readEntries(path: string): StoreEntry[] {
   const database = new DatabaseSync(path, { readOnly: true })
   try {
-    const query = database.prepare('SELECT count(*) AS count FROM entries WHERE instr(key, ?) = 1')
-    return Number(query.get(prefix)!['count'])
+    return database.prepare('SELECT key, value, revision FROM entries').all() as unknown as StoreEntry[]
   } finally {
     database.close()
   }
