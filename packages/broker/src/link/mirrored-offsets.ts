@@ -174,8 +174,7 @@ export class MirroredOffsets {
     const failedKeys = new Set(failed.map(partitionKey))
     for (const row of rows) if (!failedKeys.has(partitionKey(row))) committed.set(partitionKey(row), row.offset)
     const [first] = failed
-    // A coordinator of an earlier release rejects the commit whenever the group has members.
-    if (first?.error === 'GROUP_SUBSCRIBED_TO_TOPIC' || first?.error === 'UNKNOWN_MEMBER_ID') return false
+    if (first?.error === 'GROUP_SUBSCRIBED_TO_TOPIC') return false
     if (first === undefined) return true
     const subject = `"${first.topic}-${first.partition}" in group "${groupId}"`
     throw new ProtocolError(first.error, `Cannot commit the offset of ${subject}: ${first.error}`)

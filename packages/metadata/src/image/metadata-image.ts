@@ -123,17 +123,14 @@ export interface SessionImage {
   readonly stopping: boolean
   /**
    * Whether a disk of the broker is below its reserve or hangs, so that it leads only where no other in-sync replica
-   * can write. Versions up to 0.3.0 neither write nor read this field.
+   * can write.
    */
   readonly cannotWrite?: boolean
   /** The session key's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }
 
-/**
- * The replicas of a running broker whose logs have failed, or whose disks are impaired. Versions up to 0.7.0 read only
- * `replicas`.
- */
+/** The replicas of a running broker whose logs have failed, or whose disks are impaired. */
 export interface OfflineReplicasImage {
   /** The epoch of the broker that wrote the document. It does not apply to a later registration. */
   readonly epoch: number

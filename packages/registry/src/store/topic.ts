@@ -130,15 +130,11 @@ export async function protectSchemasTopic(client: Client): Promise<void> {
   }
   const inherited = entries.filter(({ name, source }) => SAFEGUARDS.has(name) && source !== 'topic')
   if (inherited.every(({ name, value }) => value === SAFEGUARDS.get(name))) return
-  const set = async (prefix: string) => {
-    const changes = inherited.map(
-      ({ name }) => ({ name: prefix + name, operation: 'set', value: SAFEGUARDS.get(name)! }) as const,
-    )
-    return (await incrementalAlterConfigs(client, [{ resource: RESOURCE, changes }], ADMIN))[0]!
-  }
-  const outcome = await set('default.')
-  // A controller of 0.6.0 or earlier has only overrides.
-  orThrow(outcome.error?.error === 'INVALID_CONFIG' ? await set('') : outcome)
+  const changes = inherited.map(
+    ({ name }) => ({ name: `default.${name}`, operation: 'set', value: SAFEGUARDS.get(name)! }) as const,
+  )
+  const [outcome] = await incrementalAlterConfigs(client, [{ resource: RESOURCE, changes }], ADMIN)
+  orThrow(outcome)
 }
 
 /** Rejects if another registry's group has members, which indicates that the other registry is running. */

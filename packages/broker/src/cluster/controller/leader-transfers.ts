@@ -10,10 +10,7 @@ import { type ChangeSet, decodePartitions, type MetadataImage, NO_LEADER } from 
 import type { LeaderTransfer, TransferRequest } from '../commands/partition-commands.ts'
 
 export interface LeaderTransfersOptions {
-  /**
-   * Resolves with whether the broker has drained the partitions. Rejects if it is unreachable, or runs version 0.3.0 or
-   * earlier.
-   */
+  /** Resolves with whether the broker has drained the partitions. Rejects if it is unreachable. */
   readonly drain: (brokerId: number, request: TransferRequest) => Promise<boolean>
   readonly timers: Timers
   readonly logger: Logger

@@ -91,9 +91,9 @@ test('a broker reports the start and end offsets of its replica, and the epoch o
   assert.deepEqual(await w.query(50), { startOffset: 3, endOffset: 9, lastEpoch: 2 })
 })
 
-test('treats the last record’s epoch as unknown if an older broker reports the partition’s leader epoch instead', async () => {
-  const w = await fixture({ start: 3, end: 9, epoch: EPOCH })
-  assert.deepEqual(await w.query(50), { startOffset: 3, endOffset: 9, lastEpoch: null })
+test('the epoch of the last record is unknown if the broker reports none', async () => {
+  const w = await fixture({ start: 9, end: 9, epoch: -1 })
+  assert.deepEqual(await w.query(50), { startOffset: 9, endOffset: 9, lastEpoch: null })
 })
 
 for (const [what, first] of [

@@ -3,9 +3,7 @@
  * (`replica-logs.ts`).
  *
  * The query is a ListOffsets request with the debugging replica id, which a broker also serves for replicas that are
- * not the leader. With the latest offset, the broker returns the leader epoch of the last record. A broker of an
- * earlier version returns the partition's current leader epoch instead. No record can have that epoch, because the
- * partition has no leader in that epoch.
+ * not the leader. With the latest offset, the broker returns the leader epoch of the last record.
  *
  * The query to an unresponsive broker is retried until the deadline, or until the broker is fenced. A lost response, a
  * short stall or a log that is being reopened therefore delays the election, but does not discard this replica's
@@ -262,7 +260,7 @@ function responseKey(topic: string, index: number): string {
 }
 
 function stateOf(
-  { topic, index, leaderEpoch }: ReplicaQuery,
+  { topic, index }: ReplicaQuery,
   starts: ReadonlyMap<string, PartitionResponse>,
   ends: ReadonlyMap<string, PartitionResponse>,
 ): ReplicaState {
@@ -275,6 +273,5 @@ function stateOf(
   if (error === 'TOPIC_AUTHORIZATION_FAILED') throw new ProtocolError(error)
   // The broker has not seen this leader epoch yet, or is opening or truncating the log, so a retry will soon succeed.
   if (error !== undefined) return error === 'KAFKA_STORAGE_ERROR' ? 'failed' : 'silent'
-  const isEpochKnown = end.leaderEpoch >= 0 && end.leaderEpoch < leaderEpoch
-  return { startOffset: start.offset, endOffset: end.offset, lastEpoch: isEpochKnown ? end.leaderEpoch : null }
+  return { startOffset: start.offset, endOffset: end.offset, lastEpoch: end.leaderEpoch < 0 ? null : end.leaderEpoch }
 }

@@ -3,8 +3,8 @@
  * `replica-log-queries.ts` queries the brokers.
  *
  * 1. Replicas with records rank first, ordered by the epoch of their last record and then by end offset. Epochs are
- *    compared only if all of these replicas report them, which a broker of an earlier version does not. Records below
- *    the log start offset of any replica count as deleted, and are ignored.
+ *    compared only if all of these replicas report them. Records below the log start offset of any replica count as
+ *    deleted, and are ignored.
  * 2. Replicas on live brokers that did not respond in time rank next, because they may have records.
  * 3. Replicas without records rank last, ordered by end offset.
  *

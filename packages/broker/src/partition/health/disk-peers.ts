@@ -1,7 +1,4 @@
-/**
- * Asks other brokers about their disks. A broker that is down or late, or runs version 0.7.0 or earlier, vouches for
- * nothing.
- */
+/** Asks other brokers about their disks. A broker that is down or late vouches for nothing. */
 import { type Timers, withTimeout } from '@ottla/base/time'
 import type { MetadataImage } from '@ottla/metadata'
 import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol'
