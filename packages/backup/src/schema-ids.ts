@@ -11,8 +11,8 @@ import { batchesOf } from './segment-reader.ts'
 
 export interface SchemaIdsOptions {
   readonly topic: TopicBackup
-  /** The ids and GUIDs that have a schema. */
-  readonly among: ReadonlySet<SchemaId>
+  /** The ids and GUIDs that have or had a schema. */
+  readonly among: Pick<ReadonlySet<SchemaId>, 'has'>
   readonly signal: AbortSignal
 }
 

@@ -141,7 +141,7 @@ async function checkCoordinators(client: Client, signal: AbortSignal): Promise<v
   if (offline.length > 0) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE', `No broker leads ${listed(offline)}`)
 }
 
-function offsetOf(row: Omit<GroupOffset, 'finished'> & { readonly finished?: Buffer }): GroupOffset {
+export function offsetOf(row: Omit<GroupOffset, 'finished'> & { readonly finished?: Buffer }): GroupOffset {
   const { topic, partition, offset, metadata, finished, lag = -1 } = row
   const position = { topic, partition, offset, metadata }
   if (finished !== undefined) return { ...position, finished: finished.toString('base64') }

@@ -32,7 +32,7 @@ import { RestoreLink } from './link.ts'
 import type { RestorePlan } from './plan.ts'
 import { placementOptionsOf, saveForDeletion } from './replacement.ts'
 import { type RestoreContext, readingOf } from './request.ts'
-import { saveOffsets } from './saved-records.ts'
+import { saveOffsets, saveShareGroup } from './saved-records.ts'
 import { restoreSchemas } from './schemas.ts'
 import { Staging } from './staging.ts'
 import type { PlannedTopic } from './topic-plan.ts'
@@ -46,7 +46,7 @@ export interface ExecuteOptions {
 export interface RestoreResult {
   /** A sentence for each group, ACL or quota that the cluster has rejected. The topics are restored nevertheless. */
   readonly problems: readonly string[]
-  /** The files with the offsets that `--group` has replaced, by group. */
+  /** The files with the offsets that `--group` has replaced, by group. A share group has a directory of backups. */
   readonly savedOffsets: ReadonlyMap<string, string>
 }
 
@@ -68,10 +68,14 @@ export async function executeRestore(
     await using _reading = context.directory.beginReading(plan.backup.id, link.name.split('-').at(-1)!)
     return { problems: await new TopicRestore(context, plan, options).run(), savedOffsets: new Map() }
   }
-  const replaced = groups.filter(({ present }) => present.length > 0)
-  const savedOffsets = new Map(
-    replaced.map(({ groupId, present }) => [groupId, saveOffsets(context, { groupId, offsets: present })]),
-  )
+  const savedOffsets = new Map<string, string>()
+  for (const group of groups.filter(({ present }) => present.length > 0)) {
+    const { groupId, isShare, present: offsets } = group
+    savedOffsets.set(
+      groupId,
+      isShare ? await saveShareGroup(context, group) : saveOffsets(context, { groupId, offsets }),
+    )
+  }
   if (plan.schemas !== null) await restoreSchemas(context, plan.schemas)
   return { problems: [...(await restoreGroups(context, plan)), ...(await addAccess(context, plan))], savedOffsets }
 }

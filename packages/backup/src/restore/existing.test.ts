@@ -135,3 +135,24 @@ test(
     assert.equal(await site.values('a'), 'new | a b c')
   }),
 )
+
+test(
+  'an empty topic that was restored stays as it is, unlike another one of its name',
+  withSite(async (site) => {
+    for (const name of ['a', 'b']) await site.createTopic(name)
+    await site.send('b', recordsOf('1:x 1:y'))
+    await deleteRecords(site.client, [{ topic: 'b', partition: 1, beforeOffset: 2 }])
+    await site.backUp()
+    const staging = await site.otherCluster()
+    await staging.createTopic('a')
+    await assert.rejects(staging.plan({ topic: ['a'] }), /add --merge$/)
+    await staging.send('a', recordsOf('0:own 1:own'))
+    await assert.rejects(staging.plan({ topic: ['a'] }), /add --merge$/)
+    await staging.deleteTopic('a')
+    await staging.restore({ replicationFactor: 1 })
+    await staging.send('b', recordsOf('1:z'))
+    const { topics, findings } = await staging.restore({ replicationFactor: 1 })
+    const notes = ['a', 'b'].map((name) => `${name}: It was restored already, and stays as it is`)
+    assert.deepEqual([topics, findings.notes, await staging.values('b')], [[], notes, 'z'])
+  }),
+)

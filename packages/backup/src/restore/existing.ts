@@ -3,6 +3,7 @@ import { listed } from '@ottla/base'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
 import { batchProducerId } from '@ottla/protocol/records'
+import { isCompacted } from '../cut.ts'
 import type { TopicDefinition } from '../manifest.ts'
 import { RESTORE_LINK_PREFIX } from '../source.ts'
 import { type Cluster, offsetsOf, type PresentTopic } from './cluster.ts'
@@ -10,7 +11,7 @@ import { withoutFence } from './fence.ts'
 import { backupIdOf } from './link.ts'
 import type { NewKey } from './partitioners.ts'
 import { type RestoreContext, type RestoreRequest, readingOf } from './request.ts'
-import { holds, type IdentifiedRecord, lastOffsetBelow, type StoredLog } from './stored-log.ts'
+import { hasRecords, holds, type IdentifiedRecord, lastOffsetBelow, type StoredLog } from './stored-log.ts'
 
 /**
  * `same`: it has the backup's topic id. `whole`: it was restored, and still has the backup's records. `shared`: it was
@@ -82,7 +83,16 @@ export async function historyOf(context: RestoreContext, { stored, logs, present
     }
     return 'whole'
   }
-  return 'none'
+  if (logs.length !== ends.length || (await hasRecords(logs, reading))) return 'none'
+  // An empty topic has no record to compare, but its promotion has left a marker at the end of each log.
+  const mayHaveGaps = isCompacted(stored) || isCompacted({ ...stored, settings: present.settings })
+  for (const [partition, { startOffset, endOffset }] of logs.entries()) {
+    const range = { topic: present.name, partition, from: starts[partition]!, until: endOffset + 1 }
+    const hasOffset = range.from >= startOffset && range.from <= endOffset && ends[partition]! >= range.until
+    if (!hasOffset || (mayHaveGaps && ends[partition]! > range.until)) return 'none'
+    if ((await firstRecordIn(context, range)) !== null) return 'none'
+  }
+  return 'whole'
 }
 
 /**

@@ -137,9 +137,7 @@ export async function planNamedGroups(
     const count = added.reduce((sum, one) => sum + one, 0)
     // The queue's offset may not move at all, so the plan's table does not show this.
     if (group.isShare && count > 0)
-      findings.warnings.push(
-        `${count} jobs of ${group.groupId} that are finished or skipped now will run again. To be able to undo that, run "ottla backup create" first, and add --backup ${backup.id} to this command`,
-      )
+      findings.warnings.push(`${count} jobs of ${group.groupId} that are finished or skipped now will run again`)
     return { ...group, offsets, present }
   }
   return await allOf(groups, plan, signal)

@@ -6,6 +6,7 @@ import { listShareOffsets } from '@ottla/client/admin'
 import { Kafka } from '@ottla/client/kafka'
 import { countJobs } from '@ottla/client/queue'
 import { FIRST } from '@ottla/client/testing/two-brokers.ts'
+import { BackupDirectory } from '../directory.ts'
 import { type Backup, encodeFinished, encodeManifest, finishedOf, type GroupBackup } from '../manifest.ts'
 import { type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
 import { alterSettings } from './cluster.ts'
@@ -114,6 +115,39 @@ test(
     assert.deepEqual(await work(site, ['last']), ['b', 'c', 'waiting', 'last'])
   }),
 )
+
+test(
+  'undoing --group repeats no finished job, and keeps the waiting and delayed ones',
+  withSite(async (site) => {
+    await work(site, ['reminder', 'a'])
+    await site.backUp()
+    await work(site, ['b', 'c'])
+    await site.send('mails', recordsOf('waiting'))
+    const { savedOffsets } = await site.execute({ group: ['mails'] })
+    site.disk.crash()
+    await site.restore({ group: ['mails'] }, { directory: new BackupDirectory(site.disk, savedOffsets.get('mails')!) })
+    assert.deepEqual(await work(site, ['last']), ['waiting', 'last'])
+    site.time.jumpWall(DAY_MS)
+    assert.deepEqual((await work(site, ['tomorrow'])).sort(), ['reminder', 'tomorrow'])
+  }),
+)
+
+test('a restored queue counts only its dead jobs', (t) =>
+  withSite(async (site) => {
+    {
+      await using kafka = new Kafka({ brokers: FIRST, ports: site.client.ports, onEvent() {} })
+      const queue = kafka.queue('mails', { value: formats.text, partitions: 1 })
+      for (const job of ['a', 'b']) await queue.add(job)
+      void queue.work(() => assert.fail('Planted'), { attempts: 1 })
+      while ((await queue.counts()).dead !== 2) await site.time.sleep(500)
+    }
+    await site.backUp()
+    await deleteQueue(site)
+    await site.restore()
+    const { dead } = await countJobs(site.client, 'mails')
+    t.todo('A restored queue counts too many dead jobs')
+    assert.equal(dead, 2)
+  })(t))
 
 test(
   'the plan counts the jobs that may run again, if the source could not tell which are finished',

@@ -157,7 +157,7 @@ async function continues(logs: readonly StoredLog[], older: readonly StoredLog[]
 }
 
 /** A damaged older backup must not stop the restore, so it gets the value that leads to a warning. */
-function unreadableAs<Value>(value: Value, { signal }: Reading): () => Value {
+export function unreadableAs<Value>(value: Value, { signal }: Reading): () => Value {
   return () => {
     signal.throwIfAborted()
     return value
@@ -172,7 +172,7 @@ function* olderTopicsOf(context: BackupContext, chosen: Backup): Generator<Older
 }
 
 /** Yields the readable backups before the chosen one, the newest first. */
-function* olderBackupsOf({ directory }: BackupContext, chosen: Backup): Generator<Backup> {
+export function* olderBackupsOf({ directory }: BackupContext, chosen: Backup): Generator<Backup> {
   const ids = directory.ids()
   for (const id of ids.slice(0, ids.indexOf(chosen.id)).reverse()) {
     const backup = directory.read(id)

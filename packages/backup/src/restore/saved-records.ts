@@ -3,6 +3,7 @@
  *
  *     .saved/TOPIC-HASH/ID/         one for each attempt. HASH identifies the cluster, and the topic that is restored
  *     .saved/GROUP-TIME.csv         the offsets that `--group` has replaced
+ *     .saved/GROUP-TIME/ID/         those of a share group, with its finished records, as a backup of empty topics
  *
  * A backup appears by one rename, and the topic is deleted only after that. TOPIC-HASH is removed when the restored topic
  * has its records, so after a crash the next restore of that topic finds them.
@@ -12,11 +13,14 @@ import { crc32 } from 'node:zlib'
 import { errorMessageOf } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { formatIsoTime } from '@ottla/base/time'
-import type { Client } from '@ottla/client'
+import { type Client, Coordinator } from '@ottla/client'
+import { describeCluster, listShareOffsets } from '@ottla/client/admin'
 import { createBackup } from '../create.ts'
 import { BackupDirectory, type BackupDisk } from '../directory.ts'
 import { type Backup, damageOf, type GroupOffset, SCHEMAS_TOPIC, type TopicDefinition } from '../manifest.ts'
+import { offsetOf, persistently } from '../source.ts'
 import { checkFiles } from '../verification.ts'
+import { offsetsOf, presentTopics } from './cluster.ts'
 import type { BackupContext, RestoreContext } from './request.ts'
 import { logsOf, type StoredLog } from './stored-log.ts'
 
@@ -105,9 +109,7 @@ export function saveOffsets(
   { groupId, offsets }: { readonly groupId: string; readonly offsets: readonly OffsetRow[] },
 ): string {
   const { disk } = context.directory
-  const time = formatIsoTime(context.client.ports.clock.wallMs())
-  const name = `${groupId.slice(0, NAME_LENGTH_MAX)}-${crc32(groupId).toString(16)}-${time}`.replace(/[^\w.-]/g, '-')
-  const path = join(savedPathOf(context), `${name}.csv`)
+  const path = `${groupPathOf(context, groupId)}.csv`
   try {
     disk.makeDirectory(savedPathOf(context))
     disk.replaceFile(path, Buffer.from(`${offsetLines(offsets).join('\n')}\n`))
@@ -116,6 +118,48 @@ export function saveOffsets(
     withAdvice(error)
   }
   return path
+}
+
+/**
+ * Writes a directory for `ottla backup restore --group`, and returns its path. A file of offsets would lack the records
+ * that the share group has finished beyond them.
+ */
+export async function saveShareGroup(
+  context: RestoreContext,
+  { groupId, offsets: replacing }: { readonly groupId: string; readonly offsets: readonly OffsetRow[] },
+): Promise<string> {
+  const { client, signal } = context
+  const names = [...new Set(replacing.map(({ topic }) => topic))]
+  const read = () => listShareOffsets(new Coordinator(client, groupId), { signal, withFinished: true })
+  const rows = (await persistently(client, read, { signal })) ?? []
+  const offsets = rows.filter(({ topic }) => names.includes(topic)).map(offsetOf)
+  const topics = await Array.fromAsync((await presentTopics(context, names)).values(), async (topic) => {
+    const { name, topicId, settings } = topic
+    const partitions = (await offsetsOf(context, topic, { at: 'end' })).map((endOffset) => {
+      return { startOffset: endOffset, endOffset, segments: [], lastBatch: null, fullCopyBytes: 0 }
+    })
+    const replicationFactor = topic.partitions[0]!.replicas.length
+    return { name, topicId, replicationFactor, settings, inherited: {}, partitions }
+  })
+  const { clusterId } = await describeCluster(client, { signal })
+  const groups = [{ groupId, isShare: true, settings: {}, offsets }]
+  const timeMs = client.ports.clock.wallMs()
+  const content = { timeMs, clusterId, selection: { topic: names }, topics, groups, acls: [], quotas: [] }
+  const directory = new BackupDirectory(context.directory.disk, groupPathOf(context, groupId))
+  try {
+    await using _writing = await directory.beginWriting()
+    directory.publish({ id: directory.nextId(timeMs), ...content })
+    syncParents(directory.disk, directory.path)
+  } catch (error) {
+    withAdvice(error)
+  }
+  return directory.path
+}
+
+function groupPathOf(context: RestoreContext, groupId: string): string {
+  const time = formatIsoTime(context.client.ports.clock.wallMs())
+  const name = `${groupId.slice(0, NAME_LENGTH_MAX)}-${crc32(groupId).toString(16)}-${time}`.replace(/[^\w.-]/g, '-')
+  return join(savedPathOf(context), name)
 }
 
 type OffsetRow = Pick<GroupOffset, 'topic' | 'partition' | 'offset'>

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SILENT_LOGGER } from '@ottla/base/logging'
+import { deleteRecords } from '@ottla/client/admin'
 import { RegistryStore } from '@ottla/registry/store'
 import { hidden, live } from '@ottla/registry/testing/entries.ts'
+import { check } from '../served-backup.ts'
 import { type RestoreSite, type Target, withSite } from '../testing/restore-site.ts'
+import { alterSettings } from './cluster.ts'
 
 type Entry = ReturnType<typeof hidden>
 
@@ -89,5 +92,80 @@ test(
       topics.map(({ name }) => name),
       ['a'],
     )
+  }),
+)
+
+/** Returns a cluster in which the id 20 has a schema of its own. */
+async function clashingCluster(site: RestoreSite): Promise<Target> {
+  const staging = await site.otherCluster()
+  const own = live('own', 2)
+  const schema = { ...own.value!.schema, text: '{}' }
+  await store(staging, { ...own, value: { isDeleted: false, schema } })
+  return staging
+}
+
+/** Deletes Order permanently, and leaves only what compaction would. */
+async function deleteAndCompact(site: RestoreSite): Promise<void> {
+  const beforeOffset = (await site.rows('_schemas')).at(-1)!.offset + 1
+  await store(site, removed('Order', 2), live('a-value', 1), live('unused', 3))
+  const resource = { type: 'topic', name: '_schemas' } as const
+  await alterSettings(site, resource, { 'deletion.protection': 'false' })
+  await alterSettings(site, resource, { 'cleanup.policy': 'compact,delete' })
+  check(await deleteRecords(site.client, [{ topic: '_schemas', partition: 0, beforeOffset }]))
+}
+
+test(
+  'the plan names a permanently deleted schema, and stops only if its id means another one',
+  withSite(async (site) => {
+    const backup = await backedUp(site)
+    await store(site, removed('a-value', 1), removed('Order', 2), removed('unused', 3))
+    await site.backUp()
+    const staging = await clashingCluster(site)
+    await assert.rejects(staging.restore({ topic: ['a'] }), /these mean other schemas: id 20 of Order\. /)
+    assert.equal(await staging.contents(), '_schemas')
+    const { findings } = await staging.restore({ topic: ['a'], schemaContext: 'prod' })
+    assert.match(findings.warnings.join(), /no schema for these ids in its records: id 20 of Order\. /)
+    await site.restore({ subject: ['Order'], backup })
+    const again = (await site.plan({ topic: ['a'], as: 'copy' })).findings
+    assert.deepEqual([again.warnings, again.obstacles], [[], []])
+  }),
+)
+
+test(
+  'an older backup shows the clash of a deleted schema that compaction has removed',
+  withSite(async (site) => {
+    await backedUp(site)
+    await deleteAndCompact(site)
+    await site.backUp({ full: true })
+    const { findings } = await (await clashingCluster(site)).plan({ topic: ['a'] })
+    assert.match(findings.obstacles.join(), /these mean other schemas: id 20 of Order\. /)
+  }),
+)
+
+test('an id clashes although no backup has its deleted schema', (t) =>
+  withSite(async (site) => {
+    await backedUp(site)
+    await deleteAndCompact(site)
+    await site.backUp({ full: true, keep: 1 })
+    const { findings } = await (await clashingCluster(site)).plan({ topic: ['a'] })
+    assert.match(findings.warnings.join(), /no schema for these ids in its records: id 20\. /)
+    t.todo('A restore only warns of an id whose schema is in no backup')
+    assert.match(findings.obstacles.join(), /these mean other schemas: id 20/)
+  })(t))
+
+test(
+  'values that merely begin with a zero byte do not stop a restore',
+  withSite(async (site) => {
+    await store(site, live('b-value', 1), live('Order', 3))
+    await store(site, removed('Order', 3))
+    const valuesOf = (ids: number[]) => ids.map((id) => ({ value: Buffer.of(0, 0, 0, 0, id, 1, 2, 3) }))
+    await site.send('a', valuesOf([0, 40]))
+    await site.send('skipped', valuesOf([20]))
+    await site.backUp()
+    const staging = await clashingCluster(site)
+    await store(staging, live('own', 4))
+    assert.doesNotMatch((await staging.restore({ topic: ['a'] })).findings.warnings.join(), /schema/)
+    await staging.restore({ topic: ['skipped'] })
+    assert.equal(await staging.contents(), '_schemas a skipped')
   }),
 )

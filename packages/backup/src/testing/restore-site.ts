@@ -18,6 +18,7 @@ import { FIRST } from '@ottla/client/testing/two-brokers.ts'
 import { MemoryStore, StoreView } from '@ottla/metadata/memory'
 // Simulated time does not wait for a lazily loaded module.
 import '@ottla/broker/testing/linked-clusters.ts'
+import type { BackupDirectory } from '../directory.ts'
 import type { Settings } from '../manifest.ts'
 import { overridesOf } from '../restore/cluster.ts'
 import { type ExecuteOptions, executeRestore } from '../restore/execute.ts'
@@ -36,6 +37,8 @@ export interface CommandOptions extends ExecuteOptions {
   /** Runs between the plan and its execution. */
   readonly meanwhile?: (plan: RestorePlan) => unknown
   readonly signal?: AbortSignal
+  /** Default: the site's backups. */
+  readonly directory?: BackupDirectory
 }
 
 /** Returns the body of a test. */
@@ -97,13 +100,13 @@ function servingPorts(ports: ReturnType<typeof portsOf>) {
 }
 
 function targetOf(backups: SimulatedBackups, { client, bootstrap }: { client: Client; bootstrap: string }) {
-  const { directory } = backups
   const command = async (request: RestoreRequest, options: CommandOptions | null) => {
     const ports = portsOf(backups, 'operator')
     let hook: CommandOptions['hook']
     await using own = await hookedClient(bootstrap, async (api) => void (await hook?.(api)), ports)
     const listen = { host: 'operator', port: 9092 }
     const signal = options?.signal ?? backups.signal
+    const directory = options?.directory ?? backups.directory
     const context = { client: own, directory, request: { listen, ...request }, signal, ports: servingPorts(ports) }
     const plan = await planRestore(context)
     if (options === null) return { plan, problems: [], savedOffsets: new Map<string, string>() }

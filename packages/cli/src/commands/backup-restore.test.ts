@@ -24,13 +24,13 @@ for (const [flags, message] of [
 
 test('the plan lists each change, and one with an obstacle fails', async () => {
   await using fixture = await BackupFixture.start()
-  const restore = async (flags: string, code = 0): Promise<string> => {
+  const restore = async (flags: string, code = 0, path = fixture.directory.path): Promise<string> => {
     let text = ''
     const write = (more: string | Uint8Array): null => {
       text += String(more)
       return null
     }
-    const exitCode = await runCommand(['backup', 'restore', fixture.directory.path, ...flags.split(' ')], {
+    const exitCode = await runCommand(['backup', 'restore', path, ...flags.split(' ')], {
       streams: fakeStreams({ write, writeError: write }),
       clock: systemClock,
       disk: new MemoryDisk(),
@@ -46,7 +46,13 @@ test('the plan lists each change, and one with an obstacle fails', async () => {
   await fixture.send('a', ['x', 'y'])
   await commit(2)
   await alterQuotas(fixture.client, [{ entity: { user: 'shop' }, values: { producer_byte_rate: 1000 } }])
+  const move = (offset: number) =>
+    alterGroupOffsets(fixture.client, 'jobs', { offsets: [{ topic: 'a', partition: 0, offset }], share: true })
+  await move(1)
   await fixture.create()
+  await move(2)
+  const [, saved, flags] = /To undo: ottla backup restore (\S+) (.*)/.exec(await restore('--group jobs --execute'))!
+  assert.match(await restore(flags!, 0, saved), /\njobs a 0 1 2\n.*\nRestored 1 group\.\n$/)
   await commit(0)
   assert.match(
     await restore('--group g --execute'),
@@ -56,7 +62,7 @@ test('the plan lists each change, and one with an obstacle fails', async () => {
   await fixture.loseCluster()
   assert.match(
     await restore('--set a:retention.ms=5'),
-    /\na 1 1 2 \d+ B\nGroups: g\nQuotas: user shop\na: retention.ms=5 instead of \d+\nNothing was restored. To restore, add --execute/,
+    /\na 1 1 2 \d+ B\nGroups: (g, jobs|jobs, g)\nQuotas: user shop\na: retention.ms=5 instead of \d+\nNothing was restored. To restore, add --execute/,
   )
   assert.match(await restore('--until -1h', 1), /Nothing was restored\.\s+The backup \S+ has no record before/)
 })

@@ -30,9 +30,10 @@ export async function restore(context: CommandContext, path: string, options: Re
   const { problems, savedOffsets } = await executeRestore(restoring, plan, { onProgress }).finally(() =>
     progress.clear(),
   )
-  const undoing = Array.from(
-    savedOffsets,
-    ([group, file]) => `To undo: ottla group reset-offsets ${group} --from-file ${file} --execute`,
+  const undoing = Array.from(savedOffsets, ([group, saved]) =>
+    plan.groups.some(({ groupId, isShare }) => groupId === group && isShare)
+      ? `To undo: ottla backup restore ${saved} --group ${group} --execute`
+      : `To undo: ottla group reset-offsets ${group} --from-file ${saved} --execute`,
   )
   await printLines(context, undoing)
   if (problems.length > 0) throw new CommandError(['Everything was restored, except:', ...problems].join('\n'))
