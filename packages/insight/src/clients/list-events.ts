@@ -1,10 +1,10 @@
 /** Lists the recent events of a group or a transactional id. All brokers are asked, because its coordinator may have moved. */
 import type { Client } from '@ottla/client'
 import { adminRequest } from '@ottla/client/admin'
-import { errorName, type ResponseOf } from '@ottla/protocol'
 import { DescribeEvents } from '@ottla/protocol/apis/10071-describe-events.ts'
-import type { EventList, RecentEvent } from '../views.ts'
+import type { EventList } from '../views.ts'
 import { askBrokers, PAGE_MS_MAX } from './ask-brokers.ts'
+import { eventOf } from './recent-event.ts'
 
 export interface EventQuery {
   /** Whether the name is a transactional id. Default: it is a group id. */
@@ -23,19 +23,4 @@ export async function listEvents(client: Client, name: string, query: EventQuery
   }
   const { items, ...completeness } = await askBrokers(client, { what: `list the events of "${name}"`, ask, signal })
   return { ...completeness, events: items.sort((a, b) => b.lastMs - a.lastMs) }
-}
-
-export function eventOf(row: ResponseOf<typeof DescribeEvents>['events'][number], nowMs: number): RecentEvent {
-  const { nameIndex: _, firstAgeMs, lastAgeMs, errorCode, timeoutMs, partitions, ...same } = row
-  const known = (value: number): number | null => (value < 0 ? null : value)
-  return {
-    ...same,
-    firstMs: nowMs - firstAgeMs,
-    lastMs: nowMs - lastAgeMs,
-    error: errorCode === 0 ? null : errorName(errorCode),
-    timeoutMs: known(timeoutMs),
-    partitions: partitions.map(({ topic, partition, fromOffset, toOffset }) => {
-      return { topic, partition: known(partition), fromOffset: known(fromOffset), toOffset: known(toOffset) }
-    }),
-  }
 }

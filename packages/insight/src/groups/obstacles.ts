@@ -2,7 +2,7 @@
 import { Coordinator } from '@ottla/client'
 import type { GroupDescription } from '@ottla/client/admin'
 import { DescribeEvents } from '@ottla/protocol/apis/10071-describe-events.ts'
-import { eventOf } from '../clients/list-events.ts'
+import { eventOf } from '../clients/recent-event.ts'
 import type { GroupSummary } from '../views.ts'
 import { BLOCKING_MS_MIN, blockingTransactions } from './blocking-transactions.ts'
 import { GROUP_MS_MAX, type GroupAccess, type PartitionLag } from './group-lag.ts'
