@@ -63,7 +63,7 @@ export class LogWriter implements Disposable {
     this.#writer = null
   }
 
-  /** Makes the log durable. An empty log gets an empty segment, whose name tells a broker the end offset. */
+  /** Makes the log durable. An empty log gets an empty segment, whose name has the end offset. */
   async finish(): Promise<void> {
     if (this.segments.length === 0) this.#writer ??= this.#newWriter(this.endOffset)
     await this.pause()

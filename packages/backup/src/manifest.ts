@@ -64,7 +64,7 @@ export interface GroupOffset {
   readonly partition: number
   readonly offset: number
   readonly metadata: string
-  /** A share group's finished records after `offset`, as an OffsetSet in base64. Absent if the source cannot tell. */
+  /** A share group's finished records after `offset`, as an OffsetSet in base64. Absent if they are unknown. */
   readonly finished?: string | undefined
   /** Without `finished`: the number of a share group's unfinished records, if the source reports it. */
   readonly lag?: number | undefined
@@ -144,7 +144,7 @@ export function damageOf({ topics, groupDamage = [] }: Pick<Backup, 'topics' | '
   return [...partitions.map(({ name, damage }) => `${name}: ${damage}`), ...groupDamage]
 }
 
-/** Returns a share group's finished records after its offset, or null if the source could not tell. */
+/** Returns a share group's finished records after its offset, or null if they are unknown. */
 export function finishedOf({ finished }: GroupOffset): OffsetRange[] | null {
   return finished === undefined ? null : OffsetSet.decode(Buffer.from(finished, 'base64')).runs()
 }
