@@ -2,6 +2,7 @@
 import { errorMessageOf } from '@ottla/base'
 import { retry } from '@ottla/base/time'
 import { tlsOf } from './certificates.ts'
+import { joinProblem } from './etcd-versions.ts'
 import { type HostFile, PORTS } from './host-file.ts'
 import type { Machine } from './machine.ts'
 import { clientUrlOf, type EtcdBootstrap, firstBootstrap, peerUrlOf } from './system-files.ts'
@@ -29,6 +30,7 @@ export const RESPONSE_MS_MAX = 3_000
 const CHANGE_ATTEMPTS_MAX = 30
 const CHANGE_BACKOFF_MS = 1_000
 const IF_DOWN = 'Start them, and check that ports 2379 and 2380 are open. If two are lost, see docs/operate/etcd.md'
+const IF_VERSION = 'Install the version of the other members here, or upgrade them first'
 const IF_ALIVE = 'If its machine has just stopped, try again in ten seconds'
 
 export class EtcdMembers {
@@ -96,6 +98,7 @@ export class EtcdMembers {
       if (oldId === null || !(await this.#isConnected(other, oldId))) continue
       throw this.#refusal(`it is alive, and connected to ${other.name}. ${IF_ALIVE}`)
     }
+    await this.#checkVersion(others)
     const own = `${this.#name}=${peerUrlOf(this.#name)}`
     const entries = [...others.map(({ name, peerURLs }) => `${name}=${peerURLs[0]}`), own]
     return { bootstrap: { state: 'existing', members: entries }, oldId, survivor }
@@ -115,6 +118,16 @@ export class EtcdMembers {
     await retry(attempt, options).catch((error) => {
       throw this.#refusal(`${errorMessageOf(error)}. You can run this command again`)
     })
+  }
+
+  /** An etcd that is not on the PATH cannot be asked, and then judges for itself when it starts. */
+  async #checkVersion(others: readonly Member[]): Promise<void> {
+    const own = /^etcd Version: (\S+)/m.exec((await this.#machine.run('etcd', ['--version'])).output)?.[1]
+    if (own === undefined) return
+    for (const { name, peerURLs } of others) {
+      const problem = joinProblem(own, JSON.parse(await this.#call(`${peerURLs[0]}/version`)))
+      if (problem !== null) throw this.#refusal(`this machine has etcd ${own}, ${problem} on ${name}. ${IF_VERSION}`)
+    }
   }
 
   #refusal(reason: string): Error {
