@@ -121,6 +121,23 @@ tests:
           - { labels: '{alertname="OttlaBrokerStalled"}', value: 1 }
           - { labels: '{alertname="OttlaLeaderless"}', value: 1 }
           - { labels: '{alertname="OttlaHealthUnknown"}', value: 1 }
+  - name: a failing connection between brokers pages, unless the store is down, and different settings are one ticket
+    interval: 1m
+    input_series:
+      - { series: 'ottla_background_task_failures{instance="a",task="peer-connection"}', values: '1x30' }
+      - { series: 'ottla_background_task_failures{instance="b",task="peer-connection"}', values: '1x30' }
+      - { series: 'ottla_background_task_failures{instance="b",task="metadata-store"}', values: '1x30' }
+      - { series: 'ottla_background_task_failures{instance="a",task="settings-differ"}', values: '1x30' }
+      - { series: 'ottla_background_task_failures{instance="c",task="settings-differ"}', values: '1x30' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing",alertname!="OttlaMetadataStoreDown"})
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="OttlaPeerConnectionFailing",instance="a"}', value: 1 }
+      - expr: count(ALERTS{alertstate="firing",alertname="OttlaSettingsDiffer"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{}', value: 1 }
   - name: keys that were never loaded page, and a failed refresh is a ticket
     interval: 1m
     input_series:

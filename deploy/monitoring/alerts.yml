@@ -36,6 +36,22 @@ groups:
           summary: "Members of etcd that are down: {{ $value }}"
           action: Run "ottla top" for the address. Start or replace the member before you stop another machine.
           runbook: docs/reference/problems.md#a-member-of-etcd-is-down
+      - alert: OttlaPeerConnectionFailing
+        expr: ottla_background_task_failures{task="peer-connection"} > 0 unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} cannot connect to another broker that is running"
+          action: Run "ottla top" for the broker and the cause. Check the firewall, the certificates and the brokers' password.
+          runbook: docs/reference/problems.md#brokers-cannot-connect-to-each-other
+      - alert: OttlaSettingsDiffer
+        expr: max by (job) (ottla_background_task_failures{task="settings-differ"}) > 0
+        for: 20m
+        labels: { severity: ticket }
+        annotations:
+          summary: The brokers have different settings of authorization or audit
+          action: Run "ottla top" for the settings. Give all brokers the same, and restart those that you have changed.
+          runbook: docs/reference/problems.md#security-settings-differ
       - alert: OttlaClusterOnHold
         expr: max(ottla_cluster_on_hold) > 0
         labels: { severity: page }
@@ -319,7 +335,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-disk|process-stall|strays|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-connection|peer-disk|process-stall|settings-differ|strays|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
         for: 5m
         labels: { severity: ticket }
         annotations:

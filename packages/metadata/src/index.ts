@@ -124,6 +124,7 @@ export {
   requiredInSync,
   type ScramUser,
   type SecurityProtocol,
+  type SupportsImage,
   scramUserKey,
   type TokenImage,
   type TopicImage,

@@ -34,6 +34,7 @@ import { LeaderTransfers } from '../cluster/controller/leader-transfers.ts'
 import { ReplicaLogQueries } from '../cluster/controller/replica-log-queries.ts'
 import { LeasedSession } from '../cluster/membership/broker-session.ts'
 import { ControllerWatch } from '../cluster/membership/controller-watch.ts'
+import { PeerFailures } from '../cluster/membership/peer-failures.ts'
 import { PeerNetwork } from '../cluster/membership/peer-network.ts'
 import { confirmSession, ImageFreshness } from '../cluster/membership/session-confirmation.ts'
 import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
@@ -87,6 +88,7 @@ import {
 import type { BrokerStorage } from './open-storage.ts'
 import { previousReplicas } from './previous-replicas.ts'
 import { restartProblemOf } from './restart-problem.ts'
+import { readPem, storeFilesOf } from './store-certificates.ts'
 
 /**
  * The fraction of the process's file descriptors that idle segments may keep, unless connections or other files need
@@ -161,6 +163,7 @@ export interface Assembly extends CommonParts, Handling, Logs {
   readonly session: LeasedSession
   readonly watcher: MetadataWatcher
   readonly controller: Controller
+  readonly peerFailures: PeerFailures
   /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
   readonly restartProblem: (asker: { readonly isProbe: boolean }) => string | null
@@ -218,8 +221,10 @@ export async function assemble(
   const authorizer = acls ?? allowAll
   // Certificates and tokens expire by the machine's clock, which no other broker can move.
   const listeners = new BrokerListeners({ ...basis, ports: given, limits, authorizer, isAlone: storage.isAlone })
+  const peerFailures = new PeerFailures({ clock, logger, brokerId, image })
   const network = new PeerNetwork({
     ...ports,
+    failures: peerFailures,
     image,
     brokerId: () => brokerId,
     tls: (listener) => listeners.peerTlsFor(listener),
@@ -291,7 +296,7 @@ export async function assemble(
   const forwarding: ForwardingClient = lifetime.parts.use(
     makeForwarding(basis, { watcher, controller, network, controllerWatch }),
   )
-  const addressProblem = () => basis.checked?.exchange.problem(basis.checked.clock) ?? null
+  const addressProblem = () => peerFailures.problem() ?? checked?.exchange.problem(checked.clock) ?? null
   const restartProblem: Assembly['restartProblem'] = (asker) =>
     restartProblemOf({ brokerId, image, session, remoteStorage, addressProblem, listeners }, asker)
   const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer, given, Audit, restartProblem }
@@ -321,6 +326,7 @@ export async function assemble(
     session,
     watcher,
     controller,
+    peerFailures,
     controlsAccess: acls !== null,
     restartProblem,
     afterClients,
@@ -731,7 +737,9 @@ function makeHandling(
 }
 
 /** What handlers need of the listeners. The code that changes them is loaded with the first change. */
-function listenerParts(options: ListenerChangesOptions): Pick<BrokerParts, 'alterListeners' | 'certificatesOf'> {
+function listenerParts(
+  options: ListenerChangesOptions,
+): Pick<BrokerParts, 'alterListeners' | 'certificatesOf' | 'ownIdentity'> {
   let changes: ListenerChanges | null = null
   return {
     alterListeners: async (command, request) => {
@@ -742,6 +750,13 @@ function listenerParts(options: ListenerChangesOptions): Pick<BrokerParts, 'alte
     certificatesOf: (name) => {
       const settings = options.listeners.tlsOf(name)?.settings
       return settings === undefined ? null : { chain: settings.identity!.chain, trusted: settings.trusted }
+    },
+    ownIdentity: () => {
+      const { listeners, ports, config } = options
+      const login = listeners.credentialsFor(config().interBrokerListenerName)
+      const { cert, ca } = storeFilesOf(config())
+      const read = (path: string | null) => (path === null ? null : readPem(ports.certificateFiles, path)) ?? ''
+      return { user: 'username' in login ? login.username : '', storeChain: read(cert), storeTrusted: read(ca) }
     },
   }
 }

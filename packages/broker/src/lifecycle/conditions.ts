@@ -1,16 +1,15 @@
 /**
- * Runs the checks of a broker's own conditions: certificates that expire, disks that fill, and strays that wait for an
- * operator.
+ * Runs the checks of a broker's own conditions: certificates that expire, disks that fill, strays that wait for an
+ * operator, and other brokers that it cannot connect to or that have other security settings.
  */
-import { bytesText, decodeAscii } from '@ottla/base'
-import { DiskError } from '@ottla/base/disk'
+import { bytesText } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'
 import type { Timer } from '@ottla/base/time'
-import { type MetadataStoreLocation, parseMetadataStore } from '@ottla/config'
 import type { CertificateUse, CertificateWatch, Expiry } from '../conditions/certificate-watch.ts'
 import { DiskForecast } from '../conditions/disk-forecast.ts'
 import { reasonOf, type StrayReason } from '../partition/storage/stray-rules.ts'
 import type { Assembly } from './assembly.ts'
+import { readPem, storeFilesOf } from './store-certificates.ts'
 
 const CHECK_MS = 10_000
 /** The broker removes all other strays by itself. */
@@ -49,6 +48,8 @@ export class ConditionChecks implements Disposable {
     void this.#checkCertificates()
     for (const disk of this.#disks) disk.check()
     this.#checkStrays()
+    this.#parts.peerFailures.check()
+    this.#parts.current.securityDifferences.check()
     this.#timer = this.#parts.ports.timers.after(CHECK_MS, () => this.start())
   }
 
@@ -96,7 +97,7 @@ export class ConditionChecks implements Disposable {
 
   #certificateUses(): CertificateUse[] {
     const { listeners, links, config } = this.#parts
-    const { cert, ca } = filesOf(parseMetadataStore(config().text('metadata.store')!))
+    const { cert, ca } = storeFilesOf(config())
     return [
       ...listeners.certificates.map(({ name, settings: { identity, trusted } }) => {
         const paths = ['keystore', 'truststore'].map((store) => config().listenerText(name, `ssl.${store}.location`))
@@ -122,11 +123,8 @@ export class ConditionChecks implements Disposable {
 
   #read(path: string | null): string | null {
     if (path === null) return null
-    try {
-      this.#files.set(path, decodeAscii(this.#parts.ports.certificateFiles.readFile(path)))
-    } catch (error) {
-      if (!(error instanceof DiskError)) throw error
-    }
+    const text = readPem(this.#parts.ports.certificateFiles, path)
+    if (text !== null) this.#files.set(path, text)
     return this.#files.get(path) ?? null
   }
 }
@@ -135,10 +133,4 @@ export class ConditionChecks implements Disposable {
 function remedyFor(paths: readonly (string | null)[]): Pick<CertificateUse, 'remedy'> {
   const isCopy = paths.some((path) => path?.startsWith('/run/credentials/'))
   return isCopy ? { remedy: "Replace the file that the unit's LoadCredential names, and restart the broker" } : {}
-}
-
-function filesOf(store: MetadataStoreLocation): { readonly cert: string | null; readonly ca: string | null } {
-  if (store.type === 'postgres')
-    return { cert: store.sslClient?.cert ?? null, ca: store.sslRootCert === 'system' ? null : store.sslRootCert }
-  return (store.type === 'etcd' ? store.tls : null) ?? { cert: null, ca: null }
 }

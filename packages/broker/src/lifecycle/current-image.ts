@@ -4,11 +4,10 @@
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
 import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '@ottla/config'
-import { aliveBrokers, checkFinalized, emptyImage, type MetadataImage, type SupportedFeature } from '@ottla/metadata'
-
-/** The maximum length of a logged setting value. A value can be long, for example a list of hundreds of super users. */
-const DIFFERENCES_SHOWN_MAX = 100
+import { checkFinalized, emptyImage, type MetadataImage, type SupportedFeature } from '@ottla/metadata'
+import { SecurityDifferences } from './security-differences.ts'
 
 /** A component that applies each new image synchronously. */
 export interface ImageReceiver {
@@ -20,14 +19,15 @@ export interface CurrentImageOptions {
   readonly config: BrokerConfig
   /** The feature levels that this process supports. */
   readonly features: readonly SupportedFeature[]
+  readonly clock: Clock
   readonly logger: Logger
 }
 
 export class CurrentImage {
+  readonly securityDifferences: SecurityDifferences
   readonly #options: CurrentImageOptions
   /** The static settings. */
   readonly #written: BrokerConfig
-  readonly #securityMismatchLog: SecurityMismatchLog
   #image: MetadataImage = emptyImage
   #config: BrokerConfig
   /** The dynamic overrides that are currently applied to `#config`. */
@@ -38,7 +38,7 @@ export class CurrentImage {
     this.#options = options
     this.#written = options.config
     this.#config = options.config
-    this.#securityMismatchLog = new SecurityMismatchLog(options.logger)
+    this.securityDifferences = new SecurityDifferences({ ...options, brokerId: options.config.nodeId })
   }
 
   get image(): MetadataImage {
@@ -69,7 +69,7 @@ export class CurrentImage {
     assert(image.revision >= before.revision, 'The image revision must never decrease')
     if (image.features !== before.features) checkFinalized(image.features, features)
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
-    this.#securityMismatchLog.publish(image, nodeId)
+    this.securityDifferences.publish(image)
     this.#image = image
     // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition would
     // have to apply the new `#config`.
@@ -113,52 +113,4 @@ export function logBrokerChanges(
       )
     else logger.info('A broker was unfenced and is serving again', { event: 'broker.unfenced', brokerId })
   }
-}
-
-/**
- * Logs a warning if other brokers have different security settings than this broker. Each broker authorizes its own
- * clients, so a broker without an authorizer, or with an extra listener, may expose data that the other brokers
- * protect. Both brokers log the difference once, and again when the settings of either broker change.
- */
-export class SecurityMismatchLog {
-  readonly #logger: Pick<Logger, 'warn'>
-  /** The difference that was last logged for each broker. Entries are retained while a broker is offline. */
-  readonly #logged = new Map<number, string>()
-  #seen: Pick<MetadataImage, 'brokers' | 'supports'> | null = null
-
-  constructor(logger: Pick<Logger, 'warn'>) {
-    this.#logger = logger
-  }
-
-  publish(image: MetadataImage, ownId: number): void {
-    if (image.supports === this.#seen?.supports && image.brokers === this.#seen.brokers) return
-    this.#seen = image
-    if (!image.brokers.has(ownId)) return
-    const others = aliveBrokers(image).filter(({ id }) => id !== ownId)
-    const changed = others
-      .map(({ id }) => ({ id, settings: difference(image, ownId, id) }))
-      .filter(({ id, settings }) => settings !== (this.#logged.get(id) ?? ''))
-    for (const { id, settings } of changed) this.#logged.set(id, settings)
-    for (const [settings, brokers] of Map.groupBy(changed, (one) => one.settings)) {
-      if (settings === '') continue
-      this.#logger.warn(
-        'Other brokers have different security settings, so one broker may allow what another denies. Use the same settings on all brokers',
-        { event: 'security.settings-differ', brokers: brokers.map(({ id }) => id).join(', '), settings },
-      )
-    }
-  }
-}
-
-function difference(image: MetadataImage, here: number, there: number): string {
-  const [own, other] = [here, there].map((id) => image.supports.get(id)?.protection)
-  if (own === undefined || other === undefined) return ''
-  const names = [...new Set([...own.keys(), ...other.keys()])].filter((name) => own.get(name) !== other.get(name))
-  return names
-    .map((name) => `${name}: ${shown(own.get(name))} on this broker, ${shown(other.get(name))} on the other broker`)
-    .join('; ')
-}
-
-function shown(value = ''): string {
-  if (value === '') return 'nothing'
-  return value.length > DIFFERENCES_SHOWN_MAX ? `${value.slice(0, DIFFERENCES_SHOWN_MAX)}…` : value
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfig } from '../testing/broker-fixture.ts'
-import { protectionOf } from './join-cluster.ts'
+import { auditedAccessOf, protectionOf } from './join-cluster.ts'
 
 test('a broker publishes which of its listeners request client certificates', () => {
   const config = brokerConfig({
@@ -40,4 +40,11 @@ test('a broker publishes its authentication and principal mapping rules', () => 
     'listener LOGIN sasl.oauthbearer.expected.audience': 'billing,kafka',
     'listener LOGIN sasl.oauthbearer.expected.issuer': 'https://login',
   })
+})
+
+test('a broker publishes which topics it audits, in any order, and even if there are none', () => {
+  const published = (topics: string) =>
+    auditedAccessOf(brokerConfig({ 'audit.enable': 'true', 'audit.access.topics': topics }))
+  assert.deepEqual([...published('b, a*,b')!.values()], ['a*,b', '600000'])
+  assert.deepEqual([published('')!.get('audit.access.topics'), auditedAccessOf(brokerConfig())], ['', null])
 })

@@ -141,6 +141,7 @@ function registrationOf(parts: Assembly): RegisterBroker {
     features: ports.features,
     controlsAccess,
     protection: protectionOf(config),
+    auditedAccess: auditedAccessOf(config),
     // The boot id identifies the machine. All containers on a machine share its boot id, whereas each virtual machine
     // has its own.
     machine: ports.bootId(),
@@ -339,6 +340,16 @@ export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> 
     }
   }
   return settings
+}
+
+/** These are apart from the other security settings, because earlier releases have them, but do not publish them. */
+export function auditedAccessOf(config: BrokerConfig): ReadonlyMap<string, string> | null {
+  if (!config.boolean('audit.enable')) return null
+  const topics = [...new Set(config.list('audit.access.topics'))].sort().join(',')
+  return new Map([
+    ['audit.access.topics', topics],
+    ['audit.access.interval.ms', String(config.int('audit.access.interval.ms'))],
+  ])
 }
 
 function kerberosRules(config: BrokerConfig, listener: string): (readonly [setting: string, value: string])[] {

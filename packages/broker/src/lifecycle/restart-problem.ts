@@ -12,7 +12,7 @@ interface Parts {
   readonly image: () => MetadataImage
   readonly session: { readonly isLive: boolean }
   readonly remoteStorage: { readonly location: { readonly problem: string | null } } | null
-  /** Why the advertised address may be wrong, or null. */
+  /** Why this broker and the others may be unable to connect to each other, or null. */
   readonly addressProblem: () => string | null
   readonly listeners: { readonly restartProblem: string | null }
 }

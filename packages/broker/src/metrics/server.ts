@@ -71,7 +71,7 @@ export const ADMIN_ROUTES: readonly AdminRoute[] = [
   {
     path: '/in-sync',
     summary:
-      "Gate for a rolling restart: 200 while the broker is ready and has a session, its replicas are in their partitions' ISRs, another broker has reached it, and it has the cluster's object store and the identity provider's keys if it needs them, otherwise 503",
+      "Gate for a rolling restart: 200 while the broker is ready and has a session, its replicas are in their partitions' ISRs, it has connected to another broker and been reached by one, and it has the cluster's object store and the identity provider's keys if it needs them, otherwise 503",
     respond: ({ isReady, holdMessage, replicas, problem }) => {
       if (!isReady()) return text(503, `${holdMessage() ?? 'not ready'}\n`)
       const behind = outOfSyncReplicas(replicas())

@@ -178,3 +178,29 @@ for (const [dueInMs, expected] of [
     )
   })
 }
+
+test('a broker to which others cannot connect is one error, and different settings are one warning', () => {
+  const failure = (nodeId: number, task: string, subject = '') => ({
+    nodeId,
+    task,
+    subject,
+    message: 'It fails. Check it',
+    durationMs: 1,
+  })
+  const failures = [
+    ...[1, 2].flatMap((id) => [failure(id, 'settings-differ'), failure(id, 'peer-connection', 'broker 3')]),
+    failure(3, 'peer-connection', 'broker 1'),
+    failure(4, 'metadata-store'),
+    failure(4, 'peer-connection', 'broker 2'),
+  ]
+  const problems = problemsOf({ topics: [], brokers: [], directories: [], silent: [], failures })
+  assert.deepEqual(
+    problems.map(({ kind, severity, subject, values }) => [kind, severity, subject, values['broker']]),
+    [
+      ['peer-connection', 'error', 'broker 3', '1, 2'],
+      ['peer-connection', 'error', 'broker 1', '3'],
+      ['metadata-store', 'error', undefined, '4'],
+      ['settings-differ', 'warning', undefined, '1, 2'],
+    ],
+  )
+})

@@ -42,6 +42,8 @@ const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['disk-hung', 'error'],
   ['unreadable-log', 'error'],
   ['oauth-keys-missing', 'error'],
+  ['peer-connection', 'error'],
+  ['settings-differ', 'warning'],
   ['disk-slow', 'warning'],
   ['disk-forecast', 'warning'],
   ['metadata-member', 'warning'],
@@ -276,7 +278,7 @@ function brokersWithOfflineLogs(topics: readonly TopicDescription[]): number[] {
 function* failingTasks({ failures = [] }: Found): Generator<Finding> {
   const withoutStore = new Set(failures.flatMap(({ task, nodeId }) => (task === 'metadata-store' ? [nodeId] : [])))
   // These follow from the store's outage, and need no remedy of their own.
-  const symptoms = ['log-deletion', 'metadata-member']
+  const symptoms = ['log-deletion', 'metadata-member', 'peer-connection']
   const withoutKeys = new Set(failures.flatMap(({ task, nodeId }) => (task === 'oauth-keys-missing' ? [nodeId] : [])))
   const causes = failures
     .filter(({ task, nodeId }) => !symptoms.includes(task) || !withoutStore.has(nodeId))
@@ -284,9 +286,10 @@ function* failingTasks({ failures = [] }: Found): Generator<Finding> {
   for (const [task, all] of Map.groupBy(causes, (failure) => failure.task)) {
     const { nodeId, subject, message } = all[0]!
     const durationMs = Math.max(...all.map((one) => one.durationMs))
-    if (task === 'metadata-member') {
-      for (const [member, own] of Map.groupBy(all, (one) => one.subject))
-        yield { ...conditionOf(task, own), subject: `etcd member ${member}`, durationMs: own[0]!.durationMs }
+    if (task === 'metadata-member' || task === 'peer-connection') {
+      const prefix = task === 'metadata-member' ? 'etcd member ' : ''
+      for (const [peer, own] of Map.groupBy(all, (one) => one.subject))
+        yield { ...conditionOf(task, own), subject: `${prefix}${peer}`, durationMs: own[0]!.durationMs }
       continue
     }
     if (CONDITIONS.has(task)) {

@@ -13,6 +13,7 @@
  *                                                                    lostPageCache?, staleData? }
  *                                                                  epoch null: the revision of this document
  *   supports/<id>              { v, incarnation, features: { name: [min, max] }, controlsAccess?, protection?: { setting: value },
+ *                                auditedAccess?: { setting: value },
  *                                machine?, cordoned? }
  *                                                                  the feature levels that this incarnation of the broker
  *                                                                  supports; a separate document, because controllers of
@@ -295,13 +296,14 @@ function indexesByTopic(value: unknown): ReadonlyMap<Uuid, ReadonlySet<number>> 
 }
 
 export function encodeSupports(supports: SupportsImage): string {
-  const { incarnation, ranges, controlsAccess, protection, machine, cordoned = [] } = supports
+  const { incarnation, ranges, controlsAccess, protection, auditedAccess, machine, cordoned = [] } = supports
   const features = Object.fromEntries(ranges)
   return encode({
     incarnation,
     features,
     ...(controlsAccess === true && { controlsAccess }),
     ...(protection && { protection: Object.fromEntries(protection) }),
+    ...(auditedAccess && { auditedAccess: Object.fromEntries(auditedAccess) }),
     machine,
     ...(cordoned.length > 0 && { cordoned }),
   })
@@ -315,6 +317,7 @@ export function decodeSupports(key: string, text: string): SupportsImage {
   })
   const controlsAccess = fields['controlsAccess'] === true
   const protection = fields['protection']
+  const auditedAccess = fields['auditedAccess']
   const machine = fields['machine']
   const cordoned = fields['cordoned']
   return {
@@ -322,6 +325,7 @@ export function decodeSupports(key: string, text: string): SupportsImage {
     ranges: new Map(ranges),
     ...(controlsAccess && { controlsAccess }),
     ...(protection !== undefined && { protection: textMap(protection) }),
+    ...(auditedAccess !== undefined && { auditedAccess: textMap(auditedAccess) }),
     ...(machine !== undefined && { machine: stringOf(machine) }),
     ...(cordoned !== undefined && { cordoned: arrayOf(cordoned).map(stringOf) }),
   }

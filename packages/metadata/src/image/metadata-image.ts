@@ -81,6 +81,8 @@ export interface SupportsImage {
   readonly controlsAccess?: boolean
   /** The broker's security settings, with their values. Absent for earlier versions and in tests. */
   readonly protection?: ReadonlyMap<string, string>
+  /** The settings of `audit.access`. Absent without `audit.enable`, and for releases before 2.0. */
+  readonly auditedAccess?: ReadonlyMap<string, string>
   /** A host identifier, shared by all brokers on the same machine. Absent if unknown. */
   readonly machine?: string
   /**

@@ -1,6 +1,6 @@
 /**
- * DescribeListener (10024), an Ottla extension between brokers. Before a broker changes or removes a listener, it asks
- * the others what they present and trust on that listener.
+ * DescribeListener (10024), an Ottla extension. Before a broker changes or removes a listener, it asks the others what
+ * they present and trust on that listener. So does each step of `ottla setup rotate`.
  */
 import { api } from '../codec.ts'
 import { bool, bytes, int16, int32, string } from '../types.ts'
@@ -18,5 +18,10 @@ export const DescribeListener = api(10_024, 'DescribeListener', { versions: [0, 
     chain:          bytes,
     /** The certificates of its truststore as PEM. Empty if it trusts the public CAs. */
     trusted:        bytes,
+    /** The user as which it logs in to other brokers. Empty without one, and from releases before 2.0. */
+    user:           string.tag(0, 0).default('').ignorable(),
+    /** The certificates that it presents to its metadata store, and those that it trusts there, as PEM. */
+    storeChain:     bytes.tag(1, 0).ignorable(),
+    storeTrusted:   bytes.tag(2, 0).ignorable(),
   },
 })

@@ -237,6 +237,8 @@ export interface RegisterBroker {
   readonly controlsAccess?: boolean
   /** The broker's security settings, which should be equal on all brokers. */
   readonly protection?: ReadonlyMap<string, string>
+  /** Which reads and writes the broker audits. Null without `audit.enable`. */
+  readonly auditedAccess?: ReadonlyMap<string, string> | null
   /** The machine id, which is the same for all brokers on one machine. Null if the system provides none. */
   readonly machine?: string | null
   /** The log directories that are cordoned in the broker's configuration file. */

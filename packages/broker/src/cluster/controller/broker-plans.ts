@@ -53,6 +53,7 @@ export function planRegisterBroker(
     features,
     controlsAccess = false,
     protection,
+    auditedAccess,
     machine,
     cordoned = [],
   } = command
@@ -71,6 +72,7 @@ export function planRegisterBroker(
     ranges,
     controlsAccess,
     ...(protection && { protection }),
+    ...(auditedAccess && { auditedAccess }),
     ...(typeof machine === 'string' && { machine }),
     cordoned,
   }

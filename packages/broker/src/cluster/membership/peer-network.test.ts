@@ -40,6 +40,7 @@ function fixture(
     ...brokers,
     [2, peer] as const,
   ]
+  const outcomes: string[] = []
   const peers = new PeerNetwork({
     network: network.join('host-1'),
     clock: time,
@@ -55,11 +56,15 @@ function fixture(
     brokerId: () => 1,
     tls: () => null,
     login: () => credentials,
+    failures: {
+      connected: ({ id }) => outcomes.push(`connected ${id}`),
+      failed: ({ id }) => outcomes.push(`failed ${id}`),
+    },
   })
   const abort = new AbortController()
   const connecting = (): Promise<Connection> =>
     peers.connect({ ...address, timeoutMs: TIMEOUT_MS, signal: abort.signal })
-  return { time, kerberos, network, address, abort, connecting, logger, host: network.join(address.host) }
+  return { time, kerberos, network, address, abort, connecting, logger, outcomes, host: network.join(address.host) }
 }
 
 function rejectedWith(why: RegExp): (error: unknown) => boolean {
@@ -104,6 +109,7 @@ test('an authentication failure is logged once, and authentication is retried af
   const connecting = w.connecting()
   await w.time.settle()
   await connecting
+  assert.deepEqual(w.outcomes, [...Array(4).fill('failed 2'), 'connected 2'])
 })
 
 test('a broker without credentials for a SASL listener reports an error, and leaks no connection', async () => {

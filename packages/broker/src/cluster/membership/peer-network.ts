@@ -37,6 +37,7 @@ import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { ScramClient, ScramError } from '@ottla/protocol/sasl'
 import { introduction } from '../commands/introduction.ts'
 import { isAuditing } from '../controller/audit-topic.ts'
+import type { PeerFailures } from './peer-failures.ts'
 
 /** The backoff after failed authentication, in ms. */
 export const AUTH_BACKOFF_MS = 1_000
@@ -60,6 +61,7 @@ export interface PeerNetworkOptions {
   /** This broker's credentials for a peer's SASL listener. */
   readonly login: (listener: string) => BrokerCredentials | { readonly problem: string }
   readonly openGssapi: () => Promise<Gssapi>
+  readonly failures: Pick<PeerFailures, 'connected' | 'failed'>
 }
 
 interface Peer {
@@ -87,6 +89,18 @@ export class PeerNetwork implements Network, AsyncDisposable {
   async connect(options: ConnectOptions): Promise<Connection> {
     const peer = this.#peerAt(options)
     if (peer === null) return await this.#options.network.connect(options)
+    const { failures } = this.#options
+    try {
+      const connection = await this.#connectTo(peer, options)
+      failures.connected(peer.broker)
+      return connection
+    } catch (error) {
+      if (options.signal?.aborted !== true) failures.failed(peer.broker, error)
+      throw error
+    }
+  }
+
+  async #connectTo(peer: Peer, options: ConnectOptions): Promise<Connection> {
     const credentials = this.#credentialsFor(peer)
     const connection = await this.#options.network.connect({ ...options, ...this.#tlsFor(peer), hasPriority: true })
     const proof = this.#proofFor(peer)

@@ -70,6 +70,8 @@ export interface BrokerParts {
   alterListeners(command: AlterConfig, options: AlterListenersOptions): Promise<Outcome<null>>
   /** The certificates that this broker presents and trusts on a listener. Null if it has no such listener with TLS. */
   certificatesOf(listener: string): { readonly chain: string; readonly trusted: string | null } | null
+  /** The user as which this broker logs in to others, and its PEM files for the metadata store, which may have a key. */
+  ownIdentity(): { readonly user: string; readonly storeChain: string; readonly storeTrusted: string }
   readonly authorizer: Authorizer
   readonly partitions: Partitions
   readonly inspector: BatchInspector
