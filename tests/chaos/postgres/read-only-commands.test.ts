@@ -25,7 +25,7 @@ const [EXIT_USAGE, EXIT_UNREACHABLE] = [2, 3]
 
 /** The commands that have no form that only looks. */
 const ALWAYS_WRITE = [
-  ...['serve', 'registry serve', 'topic create', 'topic add-partitions', 'schema register', 'schema delete'],
+  ...['serve', 'registry serve', 'topic create', 'topic add-partitions', 'schema register'],
   ...[
     'group alter',
     'queue retry',
@@ -34,21 +34,18 @@ const ALWAYS_WRITE = [
     'cluster elect-leaders',
     'broker alter',
     'broker trust-clock',
-    'broker unregister',
   ],
   ...[
     'link alter',
     'link promote',
-    'link delete',
     'backup serve',
     'bucket claim',
     'table sync',
     'acl add',
     'quota set',
     'telemetry set',
-    'telemetry delete',
   ],
-  ...['user set', 'user remove', 'setup create', 'start'],
+  ...['user set', 'setup create', 'start'],
 ]
 
 /**
@@ -71,6 +68,7 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'schema check': ['orders-value $FILES/order.avsc'],
   'schema compatibility': [''],
   'schema mode': [''],
+  'schema delete': ['orders-value --dry-run'],
   'schema compare': ['http://$BROKER/registry'],
   sql: ['from"orders"'],
   'client list': ['', '--topic orders', '! --topic typo'],
@@ -103,7 +101,11 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'broker describe': ['1'],
   'broker can-stop': ['! 1'],
   'broker disks': [''],
-  'broker strays': [''],
+  'broker strays': ['', '--remove --dry-run'],
+  'broker unregister': ['! 1 --dry-run'],
+  'link delete': ['! old --dry-run'],
+  'telemetry delete': ['! typo --dry-run'],
+  'user remove': ['! typo --dry-run'],
   'link create': ['new --from $SOURCE --topics remote --dry-run'],
   'link list': [''],
   'link describe': ['old'],

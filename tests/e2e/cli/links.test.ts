@@ -43,6 +43,7 @@ test('a link mirrors topics until they are promoted, and promoted topics accept 
   assert.equal(await here(['link', 'promote', 'old']), 'Promoted orders: it is now writable.\n')
   await here(['produce', 'orders', '--quiet'], { file: 'd\n' })
   assert.deepEqual((await here(['consume', 'orders'])).trim().split('\n').sort(), ['a', 'b', 'c', 'd'])
+  assert.match(await here(['link', 'delete', 'old', '--dry-run']), /^Would delete link old\.\nNothing was deleted/)
   assert.equal(await here(['link', 'delete', 'old']), 'Deleted link old.\n')
 })
 

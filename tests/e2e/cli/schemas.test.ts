@@ -41,6 +41,41 @@ test('a schema can be registered from a file in any text encoding, checked, show
   await ottla(['schema', 'check', 'a/b', changed, '--registry', `http://${cluster.bootstrap}/other`], { code: 3 })
 })
 
+test('a dry run of a deletion predicts its outcome, and deletes nothing', async () => {
+  const register = (subject: string, type: string, ...options: string[]) =>
+    ottla(['schema', 'register', subject, file('dry.avsc', type), ...options])
+  const record = (name: string, type: string) => JSON.stringify({ type: 'record', name, fields: [{ name: 'a', type }] })
+  const listed = () => ottla(['schema', 'list', 'dry', '--deleted'])
+  await ottla(['schema', 'compatibility', 'dry', '--set', 'NONE'])
+  await register('dry', record('Inner', 'int'))
+  await register('dry', record('Own', 'Inner'), '--reference', 'Inner=dry@1')
+  await register('dry', '"string"')
+  await register('dry-user', record('Outer', 'Inner'), '--reference', 'Inner=dry@1')
+  const steps: [line: string, code: number, output: RegExp][] = [
+    ['dry-typo', 4, /not found/],
+    ['dry 9', 4, /not found/],
+    ['dry', 1, /refers to version 1/],
+    ['dry latest --permanent', 4, /soft-delete first/],
+    ['dry latest', 0, /^Would soft-delete 1 version of dry: 3\nNothing was deleted/],
+    ['dry --permanent', 4, /soft-delete first/],
+    ['dry-user', 0, /^Would soft-delete 1 version of dry-user: 1\n/],
+    ['dry', 0, /^Would soft-delete 2 versions of dry: 1, 2\n/],
+    ['dry --permanent', 1, /refers to version 1/],
+    ['dry-user --permanent', 0, /^Would permanently delete 1 version of dry-user: 1\n/],
+    ['dry 3 --permanent', 0, /^Would permanently delete 1 version of dry: 3\n/],
+  ]
+  for (const [line, code, output] of steps) {
+    const deletion = ['schema', 'delete', ...line.split(' ')]
+    const before = await listed()
+    assert.match(await ottla([...deletion, '--dry-run'], { code }), output, line)
+    assert.equal(await listed(), before, line)
+    await ottla(deletion, { code })
+  }
+  await register('dry-frozen', '"int"')
+  await ottla(['schema', 'mode', 'dry-frozen', '--set', 'READONLY'])
+  assert.match(await ottla(['schema', 'delete', 'dry-frozen', '--dry-run'], { code: 1 }), /its mode is READONLY/)
+})
+
 test('registers a .proto file together with its imports, and checks compatibility after both have changed', async () => {
   const money = (fields: string): string => file('money.proto', `syntax = "proto3"; package shop; ${fields}`)
   const invoice = (fields: string): string =>

@@ -27,6 +27,8 @@ test('strays are shown by a metric and two commands, and removed by name or all 
   assert.match(await ottla(['broker', 'disks']), /STRAYS +STRAY BYTES\n.* 2 +2\.0 KiB\n$/)
   assert.match(await ottla(['broker', 'strays']), /a-stray +1\.0 KiB +left by an earlier release/)
   await ottla(['broker', 'strays', '--remove', '--name', 'orders-0'], { code: 4 })
+  const preview = await ottla(['broker', 'strays', '--remove', '--name', STRAYS[1]!, '--dry-run'])
+  assert.match(preview, /^BROKER.*\n.*b-stray +1\.0 KiB +left by.*\nNothing was deleted/)
   await ottla(['broker', 'strays', '--remove', '--name', STRAYS[0]!])
   const left = () => readdirSync(dataDir).filter((name) => name.includes('stray'))
   await waitUntil('one stray to be left', () => `${left()}` === STRAYS[1])

@@ -55,6 +55,10 @@ test(
         await setUserCredential(fixture.client, { user, mechanism, password: 'x' })
     for (const [line, code, left] of [
       ['remove bob --mechanism SCRAM-SHA-512', 0, 'ann:256 ann:512 bob:256'],
+      ['remove bob --mechanism SCRAM-SHA-512 --dry-run', 4, 'ann:256 ann:512 bob:256'],
+      ['remove bob --mechanism SCRAM-SHA-256 --dry-run', 0, 'ann:256 ann:512 bob:256'],
+      ['remove ann --dry-run', 0, 'ann:256 ann:512 bob:256'],
+      ['remove typo --dry-run', 4, 'ann:256 ann:512 bob:256'],
       ['remove ann', 0, 'bob:256'],
       ['remove ann', 4, 'bob:256'],
       ['set without-password', 2, 'bob:256'],

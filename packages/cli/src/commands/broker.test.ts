@@ -53,7 +53,10 @@ test(
     assert.match(await ottla('broker describe 2'), /message.max.bytes 5000 dynamic-broker/)
     assert.doesNotMatch(await ottla('broker describe 1'), /message.max.bytes/)
     await ottla('broker unregister 2', { code: 1 })
+    assert.match(await ottla('broker unregister 2 --dry-run', { code: 1 }), /still running/)
     await fixture.stopSecond()
+    assert.match(await ottla('broker unregister 2 --dry-run'), /^Would unregister broker 2.*\nNothing was deleted/)
+    assert.match(await ottla('broker unregister 3 --dry-run', { code: 4 }), /Broker 3 is not registered/)
     fixture.faults.once(UnregisterBroker, (_, send) =>
       send().then(() => Promise.reject(new ProtocolError('REQUEST_TIMED_OUT'))),
     )

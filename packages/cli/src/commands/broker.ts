@@ -18,11 +18,11 @@ import { BrokersUnreachableError, UnsupportedVersionError } from '@ottla/client/
 import { retryChange } from '@ottla/insight/changes'
 import { UsageError } from '../arguments/arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../arguments/config-changes.ts'
-import { checkSelection, selectedBrokers } from '../cluster/registered-brokers.ts'
+import { checkSelection, registeredBrokers, selectedBrokers } from '../cluster/registered-brokers.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { warnOfStoppedBrokers } from '../output/omissions.ts'
-import { bytesText, json, table } from '../output/output.ts'
+import { bytesText, json, NOTHING_DELETED, table } from '../output/output.ts'
 
 /** Throws NotFoundError if one of these brokers is not in the cluster. */
 async function openClient(
@@ -136,11 +136,11 @@ const STRAY_REASONS: Readonly<Record<string, string>> = {
 export async function strays(
   context: CommandContext,
   brokers: readonly number[],
-  options: BrokerOptions & { json?: boolean; remove?: boolean; name?: readonly string[] },
+  options: BrokerOptions & { json?: boolean; remove?: boolean; dryRun?: boolean; name?: readonly string[] },
 ): Promise<void> {
   await using client = await openClient(context, options, ...brokers)
   const { signal } = context
-  const { name: names, remove = false } = options
+  const { name: names, remove = false, dryRun = false } = options
   const listed = await askEach(client, { brokers, signal }, async (nodeId) => {
     const found = await describeStrays(client, { signal, nodeId }).catch(nullIfUnsupported)
     if (found !== null) return found.filter(({ name }) => names?.includes(name) ?? true)
@@ -152,12 +152,16 @@ export async function strays(
   // A partition whose replicas are not in sync may still need its stray.
   const chosen = all.filter(({ reason }) => remove && (names !== undefined || reason !== AWAITING))
   const removals = await forEachAtOnce(
-    [...Map.groupBy(chosen, ({ nodeId }) => nodeId)],
+    [...Map.groupBy(dryRun ? [] : chosen, ({ nodeId }) => nodeId)],
     ([nodeId, own]) => removeStrays(client, own, { signal, nodeId }).then(() => own),
     { signal },
   )
   const removed = new Set(removals.results.flat())
-  await print(context, options.json === true ? straysJson(all, removed) : straysText(all, removed))
+  const isPreview = remove && dryRun
+  const shown = isPreview ? chosen : all
+  if (options.json === true) await print(context, straysJson(shown, removed))
+  else if (isPreview) await print(context, (chosen.length > 0 ? straysText(chosen, removed) : '') + NOTHING_DELETED)
+  else await print(context, straysText(all, removed))
   if (brokers.length === 0) await warnOfStoppedBrokers(context, client)
   throwFirst([...listed.errors, ...removals.errors])
 }
@@ -208,12 +212,30 @@ function askEach<Result>(
 export async function unregister(
   context: CommandContext,
   ids: readonly number[],
-  { bootstrap, host }: BrokerOptions & { readonly host?: string },
+  { bootstrap, host, dryRun }: BrokerOptions & { readonly host?: string; readonly dryRun?: boolean },
 ): Promise<void> {
   checkSelection({ ids, host })
   await using client = await context.openClient(bootstrap)
   const brokers = await selectedBrokers(client, { ids, host, signal: context.signal })
+  if (dryRun === true) return await previewUnregistration(context, client, brokers)
   for (const broker of brokers) await unregisterOne(context, client, broker)
+}
+
+async function previewUnregistration(
+  context: CommandContext,
+  client: Client,
+  brokers: readonly number[],
+): Promise<void> {
+  const states = await registeredBrokers(client, context.signal)
+  for (const broker of brokers) {
+    if (!states.has(broker)) throw new NotFoundError(`Broker ${broker} is not registered`)
+    if (states.get(broker) === 'running') throw new CommandError(`Broker ${broker} is still running. Stop it first`)
+    await print(
+      context,
+      `Would unregister broker ${broker}, unless it is the only one with all records of a partition\n`,
+    )
+  }
+  await print(context, NOTHING_DELETED)
 }
 
 async function unregisterOne(context: CommandContext, client: Client, broker: number): Promise<void> {

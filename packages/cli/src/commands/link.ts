@@ -21,7 +21,7 @@ import { clientProperties } from '../connection/client-properties.ts'
 import { fileSettings } from '../connection/client-settings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, DeniedError, throwFirst } from '../exit-codes.ts'
-import { countOf, json, table } from '../output/output.ts'
+import { countOf, json, NOTHING_DELETED, table } from '../output/output.ts'
 import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
 
 interface CreateOptions extends BrokerOptions, AcceptOptions {
@@ -231,7 +231,11 @@ export async function mustExist(client: Client, name: string, context: CommandCo
   throw new UsageError(`Link "${name}" does not exist: see "ottla link list"`)
 }
 
-export async function remove(context: CommandContext, name: string, options: BrokerOptions): Promise<void> {
+export async function remove(
+  context: CommandContext,
+  name: string,
+  options: BrokerOptions & { readonly dryRun?: boolean },
+): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const entries = await settingsOf(client, name, context)
   if (entries.length === 0) throw new UsageError(`Link "${name}" does not exist: see "ottla link list"`)
@@ -239,8 +243,15 @@ export async function remove(context: CommandContext, name: string, options: Bro
   // mirrored.
   const { differences } = await compare(client, name, { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal })
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))
-  await change(context, client, { resource: { type: 'link', name }, changes })
-  await print(context, `Deleted link ${name}.\n`)
+  const alteration: Alteration = { resource: { type: 'link', name }, changes }
+  if (options.dryRun === true) {
+    const outcomes = await incrementalAlterConfigs(client, [alteration], { validateOnly: true, signal: context.signal })
+    throwFirst(outcomes.map(({ error }) => error))
+    await print(context, `Would delete link ${name}.\n${NOTHING_DELETED}`)
+  } else {
+    await change(context, client, alteration)
+    await print(context, `Deleted link ${name}.\n`)
+  }
   const left = [...unaccepted(differences, {}), ...differences.filter((one) => one.name === 'topic-defaults')]
   if (left.length > 0) context.streams.writeError(`This cluster differs from the source:\n${differencesText(left)}`)
 }

@@ -15,8 +15,9 @@ import {
 import { UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
-import { countOf, json, table } from '../output/output.ts'
+import { countOf, json, NOTHING_DELETED, table } from '../output/output.ts'
 import type { CheckResult } from '../schemas/compatibility-check.ts'
+import { previewDeletion } from '../schemas/deletion-preview.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from '../schemas/registry-access.ts'
 import type { FileOptions, SchemaFile } from '../schemas/schema-files.ts'
 import { checkedVersion, idPath, throwWithExitCode, versionPath } from '../schemas/subjects.ts'
@@ -130,14 +131,18 @@ export async function check(
 export async function remove(
   context: CommandContext,
   { subject, version }: { readonly subject: string; readonly version?: string },
-  options: Options & { readonly permanent?: boolean },
+  options: Options & { readonly permanent?: boolean; readonly dryRun?: boolean },
 ): Promise<void> {
-  const { permanent = false } = options
+  const { permanent = false, dryRun = false } = options
   await withRegistry(context, options, async (registry) => {
     const deletion = { subject, version: version === undefined ? null : checkedVersion(version), permanent }
-    const versions = await deleteVersions(await registry.withoutRetries(), deletion)
+    const versions = dryRun
+      ? await previewDeletion(registry, deletion)
+      : await deleteVersions(await registry.withoutRetries(), deletion)
     if (options.json === true) return json({ subject, versions, permanent })
     const what = `${countOf(versions.length, 'version')} of ${subject}: ${versions.join(', ')}`
+    if (dryRun)
+      return `Would ${permanent ? 'permanently delete' : 'soft-delete'} ${printable(what)}\n${NOTHING_DELETED}`
     return `${permanent ? 'Permanently deleted' : 'Soft-deleted'} ${printable(what)}\n`
   })
 }

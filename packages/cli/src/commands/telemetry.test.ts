@@ -21,6 +21,7 @@ test('client metrics subscriptions can be created, changed, shown and deleted', 
   const listed = JSON.parse(await ottla(['telemetry', 'list', '--json']))
   assert.deepEqual(listed[0], { name: 'all', metrics: '*', intervalMs: 300_000, match: '' })
   assert.equal(listed.length, 2)
+  assert.match(await ottla(['telemetry', 'delete', 'all', '--dry-run']), /^NAME.*\nall .*\nNothing was deleted/)
   assert.equal(await ottla(['telemetry', 'delete', 'all']), 'Deleted subscription "all"\n')
   assert.doesNotMatch(await ottla(['telemetry', 'list']), /all /)
 })

@@ -7,7 +7,7 @@ import { type ConfigChange, describeConfigs, listConfigResources } from '@ottla/
 import { parseDuration, UsageError } from '../arguments/arguments.ts'
 import { alterConfigs } from '../arguments/config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { json, table } from '../output/output.ts'
+import { json, NOTHING_DELETED, table } from '../output/output.ts'
 
 export interface SetOptions extends BrokerOptions {
   readonly metrics?: string
@@ -45,12 +45,20 @@ export async function set(context: CommandContext, name: string, options: SetOpt
   await show(context, await describe(context, client, [name]), options)
 }
 
-export async function remove(context: CommandContext, names: readonly string[], options: BrokerOptions): Promise<void> {
+export async function remove(
+  context: CommandContext,
+  names: readonly string[],
+  options: BrokerOptions & { readonly dryRun?: boolean },
+): Promise<void> {
   const { signal } = context
   await using client = await context.openClient(options.bootstrap)
   const known = await listConfigResources(client, 'client-metrics', { signal })
   const unknown = names.find((name) => !known.includes(name))
   if (unknown !== undefined) throw new Error(`Subscription "${unknown}" does not exist. See ottla telemetry list`)
+  if (options.dryRun === true) {
+    await show(context, await describe(context, client, names), {})
+    return await print(context, NOTHING_DELETED)
+  }
   const changes = SETTINGS.map((name): ConfigChange => ({ name, operation: 'delete', value: null }))
   for (const name of names) {
     await alterConfigs(context, client, { resource: { type: 'client-metrics', name }, changes })

@@ -11,10 +11,10 @@ import {
 import { credentialsOf, errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
 import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { throwFirst } from '../exit-codes.ts'
+import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import { inputLines } from '../input/input-text.ts'
 import { untilAborted } from '../input/interruption.ts'
-import { json, table } from '../output/output.ts'
+import { json, NOTHING_DELETED, table } from '../output/output.ts'
 
 export interface MechanismOptions extends BrokerOptions {
   readonly mechanism?: Mechanism
@@ -49,7 +49,12 @@ export async function set(context: CommandContext, user: string, options: Mechan
     context.streams.writeError(`No listener accepts ${mechanism} yet: add it to sasl.enabled.mechanisms\n`)
 }
 
-export async function remove(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
+export async function remove(
+  context: CommandContext,
+  user: string,
+  options: MechanismOptions & { readonly dryRun?: boolean },
+): Promise<void> {
+  if (options.dryRun === true) return await previewRemoval(context, user, options)
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const stored = async () => (await credentialsOf(client, user, { signal })).map((one) => one.mechanism)
@@ -62,6 +67,17 @@ export async function remove(context: CommandContext, user: string, options: Mec
   const credentials = mechanisms.map((mechanism) => ({ user, mechanism }))
   throwFirst(errorsOf(await removeCredentials(client, credentials, { signal })))
   await print(context, `User ${user} can no longer authenticate with ${mechanisms.join(' or ')}\n`)
+}
+
+async function previewRemoval(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
+  await using client = await context.openClient(options.bootstrap)
+  const stored = await credentialsOf(client, user, { signal: context.signal })
+  const mechanisms = stored.map((one) => one.mechanism).filter((one) => one === (options.mechanism ?? one))
+  if (mechanisms.length === 0) throw new NotFoundError(`User ${user} has no ${options.mechanism ?? 'SCRAM'} credential`)
+  await print(
+    context,
+    `Would remove the credentials of user ${user} for ${mechanisms.join(' and ')}\n${NOTHING_DELETED}`,
+  )
 }
 
 /**

@@ -212,12 +212,13 @@ export function addBroker(program: Command, run: Runner): void {
     .argument('[broker...]', 'broker ids (default: all)', brokerIds)
     .option('--name <directory>', 'only the stray with this name; may be repeated', collect)
     .option('--remove', 'delete them permanently; one whose partition is not in sync needs --name')
+    .option('--dry-run', 'with --remove: show what would be deleted, and delete nothing')
     .option('--json', 'print JSON')
     .action((brokers, options) => run(async (context) => (await load()).strays(context, brokers, options)))
   brokerCommand(
     broker,
     'trust-clock',
-    'tell all brokers that their clocks are right, so that they stop waiting after a jump',
+    'confirm that the clocks of all brokers are right, so that they stop waiting after a jump',
   )
     .addHelpText(
       'after',
@@ -229,6 +230,7 @@ export function addBroker(program: Command, run: Runner): void {
   brokerCommand(broker, 'unregister', 'unregister brokers that have been permanently removed')
     .argument('[broker...]', 'broker ids', brokerIds)
     .option('--host <name>', 'unregister all brokers of this host')
+    .option('--dry-run', 'only check that the brokers are registered and stopped')
     .action((brokers, options) => run(async (context) => (await load()).unregister(context, brokers, options)))
 }
 

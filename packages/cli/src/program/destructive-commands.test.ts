@@ -35,6 +35,20 @@ test('the list of destructive commands has each command that deletes, and no unk
   )
 })
 
+test('each command that deletes has --dry-run, or acts only with --execute', () => {
+  const commandsOf = (command: Command): Command[] => [command, ...command.commands.flatMap(commandsOf)]
+  const withOptions = { prune: [], remove: true, deleteReplayed: true }
+  // A promotion deletes nothing, and `link verify` previews it.
+  const deleting = commandsOf(buildProgram(async () => {})).filter(
+    (command) => isDestructive(pathOf(command), withOptions) && pathOf(command) !== 'link promote',
+  )
+  const lacking = deleting.filter(
+    ({ options }) => !options.some(({ long }) => long === '--dry-run' || long === '--execute'),
+  )
+  assert.ok(deleting.length > 10)
+  assert.deepEqual(lacking.map(pathOf), [])
+})
+
 test('some commands are destructive only with an option', () => {
   for (const [command, options] of [
     ['apply', { prune: ['acls'] }],

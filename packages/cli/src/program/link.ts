@@ -75,7 +75,7 @@ export function addLink(program: Command, run: Runner): void {
     .action((name, options) =>
       run(async (context) => (await import('../commands/link-promote.ts')).promote(context, name, options)),
     )
-  brokerCommand(link, 'delete <name>', 'delete a link whose topics are promoted or deleted').action((name, options) =>
-    run(async (context) => (await load()).remove(context, name, options)),
-  )
+  brokerCommand(link, 'delete <name>', 'delete a link whose topics are promoted or deleted')
+    .option('--dry-run', 'show what would be deleted, and delete nothing')
+    .action((name, options) => run(async (context) => (await load()).remove(context, name, options)))
 }

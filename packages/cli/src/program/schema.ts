@@ -47,6 +47,7 @@ export function addSchema(program: Command, run: Runner): void {
     )
   command('delete <subject> [version]', 'soft-delete a subject or a version; its records can still be decoded')
     .option('--permanent', 'permanently delete a soft-deleted subject or version; its records can no longer be decoded')
+    .option('--dry-run', 'show what would be deleted, and delete nothing')
     .action((subject, version, options) =>
       run(async (context) => (await load()).remove(context, { subject, version }, options)),
     )

@@ -25,7 +25,7 @@ export function addTelemetry(program: Command, run: Runner): void {
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action((name, options) => run(async (context) => (await load()).set(context, name, options)))
-  brokerCommand(telemetry, 'delete <name...>', 'delete subscriptions').action((names, options) =>
-    run(async (context) => (await load()).remove(context, names, options)),
-  )
+  brokerCommand(telemetry, 'delete <name...>', 'delete subscriptions')
+    .option('--dry-run', 'show what would be deleted, and delete nothing')
+    .action((names, options) => run(async (context) => (await load()).remove(context, names, options)))
 }

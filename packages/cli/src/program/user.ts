@@ -33,5 +33,6 @@ export function addUser(program: Command, run: Runner): void {
     )
   brokerCommand(user, 'remove <name>', 'remove a user, and end its sessions')
     .addOption(mechanism('all that the user has'))
+    .option('--dry-run', 'show what would be removed, and remove nothing')
     .action((name, options) => run(async (context) => (await load()).remove(context, name, options)))
 }
