@@ -74,10 +74,8 @@ test('every link of a page in the npm package points to a file in the package', 
   const missing = [...packed].flatMap((page) => {
     const paths = relativeLinks(page).flatMap((link) => link.split('#')[0] || [])
     const targets = new Set(paths.map((path) => posix.join(posix.dirname(page), path)))
-    // These pages link to the code that they explain, which only the repository has.
-    const isExplainedCode = (target: string): boolean => page.startsWith('docs/how-it-works/') && target.endsWith('.ts')
     return [...targets]
-      .filter((target) => !packed.has(target) && !isPacked(target) && !isExplainedCode(target))
+      .filter((target) => !packed.has(target) && !isPacked(target))
       .map((target) => `${page}: "files" in package.json lacks ${target}`)
   })
   assert.deepEqual(missing, [])
