@@ -54,8 +54,8 @@ async function install(site: Site, machine: Machine): Promise<void> {
  */
 async function changeUnits(site: Site): Promise<void> {
   const procedures = [
-    [block('upgrading', 'useradd')],
-    [block('upgrading', 'npm uninstall')],
+    [block('older-releases', 'useradd')],
+    [block('older-releases', 'npm uninstall')],
     [
       'systemctl stop ottla',
       block('backup', 'diff -r'),
