@@ -81,10 +81,17 @@ export interface PutOptions {
   /** Stores the object only if the key's current version matches. */
   readonly ifMatch?: string
   /**
-   * Set if a client is waiting for the upload. The object must fit in memory. The object is sent in one request,
-   * bypassing the upload queue.
+   * Set if a client is waiting for the upload, or if an interrupted one must leave no parts. The object must fit in
+   * memory. The object is sent in one request, bypassing the upload queue.
    */
   readonly isUrgent?: boolean
+  /**
+   * Omits the probe, which replaces and deletes objects, and therefore fails in a write-once bucket. The caller must
+   * check that the store honors `onlyIfAbsent`, and must not use `ifMatch`.
+   */
+  readonly skipsProbe?: boolean
+  /** Called for each attempt that got no definite response, and may therefore still be applied after the call. */
+  readonly onUnknownOutcome?: () => void
   /** Aborts the upload. The object may still be stored. */
   readonly signal?: AbortSignal
 }

@@ -40,6 +40,8 @@ export class S3Server extends FaultyServer {
   matches: 'quoted' | 'unquoted' | 'none' = 'quoted'
   /** Whether uploads without an encryption header are denied, as under some bucket policies. */
   requiresEncryption = false
+  /** Whether an upload needs Content-MD5, as under Object Lock, and no object can be replaced or deleted. */
+  isWriteOnce = false
   /** The error codes with which the deletion of single keys fails, within a successful response. */
   readonly deletionErrors = new Map<string, string>()
 
@@ -70,7 +72,7 @@ export class S3Server extends FaultyServer {
     return { body: xml('Error', `<Code>${message}</Code><Message>Told by a test</Message>`) }
   }
 
-  #check({ headers, body }: Request): void {
+  #check({ method, headers, body }: Request): void {
     if (!headers.authorization?.includes('Credential=')) throw new Rejection(403, 'AccessDenied')
     const sent = String(headers['x-amz-date']).replace(/^(....)(..)(..)T(..)(..)(..)Z$/, '$1-$2-$3T$4:$5:$6Z')
     if (Math.abs(Date.parse(sent) - Date.now() - this.skewMs) > 900_000)
@@ -78,6 +80,12 @@ export class S3Server extends FaultyServer {
     const signed = headers['x-amz-content-sha256']
     if (signed !== createHash('sha256').update(body).digest('hex'))
       throw new Rejection(400, 'XAmzContentSHA256Mismatch')
+    if (
+      this.isWriteOnce &&
+      method === 'PUT' &&
+      headers['content-md5'] !== createHash('md5').update(body).digest('base64')
+    )
+      throw new Rejection(400, 'InvalidRequest')
   }
 
   #onBucket({ method, query, headers, body }: Request): ServerReply {
@@ -87,7 +95,7 @@ export class S3Server extends FaultyServer {
       throw new Rejection(400, 'InvalidDigest')
     let errors = ''
     for (const [, key] of body.toString().matchAll(/<Key>(.*?)<\/Key>/g)) {
-      const code = this.deletionErrors.get(key!)
+      const code = this.isWriteOnce ? 'AccessDenied' : this.deletionErrors.get(key!)
       if (code === undefined) this.objects.delete(key!)
       else errors += `<Error><Key>${key}</Key><Code>${code}</Code></Error>`
     }
@@ -144,6 +152,7 @@ export class S3Server extends FaultyServer {
     if (this.requiresEncryption && !('x-amz-server-side-encryption' in headers))
       throw new Rejection(403, 'AccessDenied')
     this.#checkConditions(key, headers)
+    if (this.isWriteOnce && this.objects.has(key)) throw new Rejection(403, 'AccessDenied')
     const stored = newObject(body, storedHeaders(headers))
     this.objects.set(key, stored)
     return { headers: { etag: stored.tag } }

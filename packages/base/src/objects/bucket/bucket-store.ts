@@ -81,12 +81,12 @@ export class BucketStore implements ObjectStore {
 
   async put(key: string, source: ObjectSource, options: PutOptions = {}): Promise<string> {
     assertKey(key)
-    const { signal: callers, onlyIfAbsent = false, ifMatch, isUrgent = false } = options
+    const { signal: callers, onlyIfAbsent = false, ifMatch, isUrgent = false, skipsProbe = false } = options
     // A request would drop an empty version, and Google's has room for only one condition. Either would disable the
     // fencing.
     assert(ifMatch === undefined || (ifMatch !== '' && !onlyIfAbsent), `The condition for "${key}" cannot be sent`)
     return await this.#attempt(`store object "${key}"`, callers, async (signal) => {
-      const format = await this.#writesProbed()
+      const format = skipsProbe ? String : await this.#writesProbed()
       const condition = { onlyIfAbsent, ...(ifMatch !== undefined && { ifMatch: format(ifMatch) }) }
       const buffers = this.#buffers
       return await new Upload(this.#api, {
@@ -97,6 +97,7 @@ export class BucketStore implements ObjectStore {
         isUrgent,
         buffers,
         timers: this.#timers,
+        onUnknownOutcome: options.onUnknownOutcome,
       }).run()
     })
   }

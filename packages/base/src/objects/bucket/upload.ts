@@ -36,6 +36,7 @@ export interface UploadOptions {
   readonly isUrgent: boolean
   readonly buffers: PartBuffers
   readonly timers: Pick<Timers, 'sleep'>
+  readonly onUnknownOutcome?: (() => void) | undefined
 }
 
 export class Upload {
@@ -77,6 +78,7 @@ export class Upload {
       signal,
       onUnknownOutcome: () => {
         this.#mayHaveStored = true
+        this.#options.onUnknownOutcome?.()
       },
       sendParts: (send, options) => this.#sendParts(send, options?.isSerial ? 1 : PARTS_AT_ONCE_MAX),
       persist: (send, options) => this.#persist(send, options),

@@ -2,6 +2,7 @@
  * The AWS SDK client, configured for a bucket in S3 or a compatible store. It signs and retries requests, and uses the
  * default AWS credential chain: environment, files, web identity, and the container or instance role.
  */
+import { buffer } from 'node:stream/consumers'
 import type { S3Client } from '@aws-sdk/client-s3'
 import { ATTEMPTS_MAX, CONNECTIONS_MAX } from '../bucket/bucket-api.ts'
 import { createMd5 } from '../bucket/content-hash.ts'
@@ -29,6 +30,13 @@ export interface S3Location {
 const CONNECT_MS_MAX = 5_000
 /** The default region for S3-compatible stores. Most accept any region. */
 const OTHER_REGION = 'us-east-1'
+/** The root elements of the responses. The SDK would take any other page with the status 200 for an empty result. */
+const DOCUMENTS: Readonly<Record<string, string>> = {
+  ListObjectsV2Command: 'ListBucketResult',
+  DeleteObjectsCommand: 'DeleteResult',
+  ListMultipartUploadsCommand: 'ListMultipartUploadsResult',
+  CreateMultipartUploadCommand: 'InitiateMultipartUploadResult',
+}
 
 export function makeClient(library: S3Library, location: S3Location): S3Client {
   const { region, endpoint, pathStyle, authorities, idleTimeoutMs } = location
@@ -42,8 +50,7 @@ export function makeClient(library: S3Library, location: S3Location): S3Client {
     maxAttempts: ATTEMPTS_MAX,
     // The backoff starts at 50 ms (500 ms after `503 Slow Down`) and is capped at 20 s.
     retryMode: 'standard',
-    // Checksums are unnecessary because the signature covers the content, and several S3-compatible stores reject the
-    // newer checksums.
+    // Uploads send Content-MD5, because several S3-compatible stores reject the newer checksums.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     // Disable `Expect: 100-continue`, because it would require a new connection for each large request.
@@ -65,7 +72,30 @@ export function makeClient(library: S3Library, location: S3Location): S3Client {
     },
     { step: 'build', priority: 'low', name: 'useMd5' },
   )
+  client.middlewareStack.add(
+    (next, context) => async (args) => {
+      const result = await next(args)
+      const root = DOCUMENTS[context['commandName'] ?? '']
+      if (root !== undefined) await requireDocument(result.response as HttpResponse, root)
+      return result
+    },
+    { step: 'deserialize', priority: 'low', name: 'requireDocument' },
+  )
   return client
+}
+
+interface HttpResponse {
+  readonly statusCode: number
+  body: AsyncIterable<Uint8Array> | Uint8Array
+}
+
+/** Rejects unless a successful response ends with the end of this element. The page is not quoted. */
+async function requireDocument(response: HttpResponse, root: string): Promise<void> {
+  if (response.statusCode >= 300) return
+  const body = response.body instanceof Uint8Array ? Buffer.from(response.body) : await buffer(response.body)
+  response.body = body
+  if (new RegExp(`(</${root}>|<${root}( [^<>]*)?/>)$`).test(body.toString().trimEnd())) return
+  throw new Error(`the response is not a complete ${root}. Check the endpoint, and any proxy before it`)
 }
 
 interface HttpRequest {

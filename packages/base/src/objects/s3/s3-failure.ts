@@ -1,10 +1,14 @@
 /** Classifies a failed request based on the AWS SDK error. */
 import { failureOfStatus, RequestError, type RequestFailure } from '../bucket/bucket-api.ts'
+import { ObjectStoreError } from '../object-store.ts'
 
 interface S3Error {
   readonly name: string
   readonly message: string
   readonly code?: unknown
+  /** The bucket's region, if the request was signed for another one. */
+  readonly Region?: string
+  readonly $response?: { readonly headers?: Readonly<Record<string, string>> }
   readonly $retryable?: object
   readonly $metadata?: { readonly httpStatusCode?: number; readonly clockSkewCorrected?: boolean }
 }
@@ -28,8 +32,17 @@ const THROTTLED = /Throttl|SlowDown|TooManyRequests|^(?:Bandwidth|Request)?Limit
 const FULL = /(?:QuotaExceeded|StorageFull)$/
 const INSUFFICIENT_STORAGE = 507
 
-/** Throws an error of the SDK as a RequestError. */
+const WRONG_REGION = ['AuthorizationHeaderMalformed', 'IllegalLocationConstraintException']
+const MOVED_PERMANENTLY = 301
+
+/** Throws an error of the SDK as a RequestError. A wrong region is final, and needs no advice about credentials. */
 export function rethrow(error: unknown): never {
+  const { name, Region, $response } = error as S3Error
+  const region = $response?.headers?.['x-amz-bucket-region'] ?? Region ?? ''
+  if ((statusOf(error) === MOVED_PERMANENTLY || WRONG_REGION.includes(name)) && /^[\w-]+$/.test(region)) {
+    const message = `The bucket is in the region ${region}. Set the option region=${region} in its URL`
+    throw new ObjectStoreError(message, 'denied', { cause: error })
+  }
   throw new RequestError(reasonOf(error), failureOf(error), { cause: error })
 }
 

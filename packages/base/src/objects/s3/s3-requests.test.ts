@@ -6,8 +6,9 @@ import * as library from '@aws-sdk/client-s3'
 import { ScriptedServer } from '../../testing/cloud-fixture.ts'
 import type { ServerReply, ServerRequest } from '../../testing/faulty-server.ts'
 import { locationOf, useKeys } from '../../testing/s3-fixture.ts'
-import type { S3Server } from '../../testing/s3-server.ts'
+import { S3Server } from '../../testing/s3-server.ts'
 import type { SentPart, UploadRequest } from '../bucket/bucket-api.ts'
+import { bytesSource } from '../object-store.ts'
 import { makeClient } from './s3-client.ts'
 import { S3ObjectStore } from './s3-store.ts'
 import { putMultipart } from './s3-upload.ts'
@@ -126,4 +127,47 @@ test('a listing tolerates an object without a time, and the probe’s wrong cond
   assert.deepEqual(await store.list(''), [{ key: 'a', size: 0, modifiedMs: 0 }])
   await assert.rejects(store.probe(), { failure: 'denied', message: /ignores If-Match/ })
   assert.deepEqual(conditions, [undefined, `"${'0'.repeat(32)}"`])
+})
+
+test('another page with the status 200 is neither an empty listing nor a deletion', async (t) => {
+  let body = ''
+  const store = await storeOf(t, () => ({ body }))
+  const pages = ['<html><body>Sign in</body></html>', '', '<ListAllMyBucketsResult></ListAllMyBucketsResult>']
+  for (body of [...pages, '<ListBucketResult><IsTruncated>false</IsTruncated>']) {
+    const calls = [store.list(''), store.delete(['a']), store.removeUploads({ beganBeforeMs: 0 })]
+    await Promise.all(calls.map((call) => assert.rejects(call, { failure: 'unavailable', message: /not a complete/ })))
+  }
+  body = '<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>'
+  await assert.rejects(store.list(''), { failure: 'unavailable', message: /no continuation token/ })
+  body = '<?xml version="1.0"?>\n<DeleteResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"/>\n'
+  await store.delete(['a'])
+})
+
+test('a wrong region is named, and wrong credentials are not taken for one', async (t) => {
+  const headers = { 'x-amz-bucket-region': 'eu-west-1' }
+  const errorOf = (code: string, more = '') => `<Error><Code>${code}</Code>${more}</Error>`
+  const advice = /^The bucket is in the region eu-west-1\. Set the option region=eu-west-1 in its URL$/
+  for (const [reply, message] of [
+    [{ status: 301, headers, body: errorOf('PermanentRedirect') }, advice],
+    [{ status: 400, body: errorOf('AuthorizationHeaderMalformed', '<Region>eu-west-1</Region>') }, advice],
+    [{ status: 403, headers, body: errorOf('AccessDenied') }, /AccessDenied/],
+    [{ status: 301, body: errorOf('PermanentRedirect') }, /PermanentRedirect/],
+  ] as const) {
+    const store = await storeOf(t, () => reply)
+    for (const call of [() => store.list(''), () => store.probe()])
+      await assert.rejects(call, { failure: 'denied', message })
+  }
+})
+
+test('a write-once bucket takes objects and parts without the probe, and a lost response is reported', async () => {
+  await using server = await S3Server.start()
+  server.isWriteOnce = true
+  await using store = await S3ObjectStore.open(locationOf(server))
+  let unknownCount = 0
+  const options = { onlyIfAbsent: true, skipsProbe: true, onUnknownOutcome: () => void unknownCount++ }
+  await store.put('large', bytesSource(Buffer.alloc(5 * 1024 * 1024 + 1)), options)
+  assert.equal(unknownCount, 0)
+  server.failNext({ request: /^PUT/, kind: 'lose' })
+  await store.put('small', bytesSource(Buffer.of(1)), options)
+  assert.deepEqual([[...server.objects.keys()], unknownCount], [['cluster-1/large', 'cluster-1/small'], 1])
 })

@@ -10,6 +10,7 @@ import {
   type ProbeRules,
   type RangeRequest,
   type RangeResponse,
+  RequestError,
   requiredVersion,
   type UploadRequest,
 } from '../bucket/bucket-api.ts'
@@ -84,7 +85,8 @@ class S3Api implements BucketApi {
       const objects = keys.slice(index, index + LIST_LENGTH_MAX).map((key) => ({ Key: key }))
       const command = new library.DeleteObjectsCommand({
         Bucket: this.#bucket,
-        Delete: { Objects: objects, Quiet: true },
+        // In quiet mode, a store may respond without a document, which would not prove the deletion.
+        Delete: { Objects: objects },
       })
       const response = await client.send(command, { abortSignal: signal }).catch(rethrow)
       const failed = response.Errors?.find(({ Code }) => Code !== 'NoSuchKey')
@@ -107,6 +109,8 @@ class S3Api implements BucketApi {
       ContinuationToken: token,
     })
     const page = await client.send(command, { abortSignal: signal }).catch(rethrow)
+    if (page.IsTruncated === true && !page.NextContinuationToken)
+      throw new RequestError('a truncated listing has no continuation token', 'unavailable')
     const entries = (page.Contents ?? []).map(({ Key = '', Size = 0, LastModified }) => {
       return { key: Key, size: Size, modifiedMs: LastModified?.getTime() ?? 0 }
     })

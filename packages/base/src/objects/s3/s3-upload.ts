@@ -8,7 +8,7 @@ import type {
   UploadPartCommand,
 } from '@aws-sdk/client-s3'
 import { isRejection, requiredVersion, type UploadRequest } from '../bucket/bucket-api.ts'
-import { updateInSlices } from '../bucket/content-hash.ts'
+import { md5Of, updateInSlices } from '../bucket/content-hash.ts'
 import type { S3Library, S3Location } from './s3-client.ts'
 import { isUploadGone as isFinal, rethrow, statusOf } from './s3-failure.ts'
 
@@ -99,15 +99,20 @@ function watchAttempts(command: PutObjectCommand | CompleteMultipartUploadComman
   )
 }
 
-/** Sets the header with the content hash. The SDK then skips its own hashing, which would block the event loop. */
+/**
+ * Sets the headers with the content's hashes. The SDK then skips its own hashing, which would block the event loop. A
+ * bucket with Object Lock requires Content-MD5, although the signature covers the content.
+ */
 async function signContent(command: PutObjectCommand | UploadPartCommand, content: Uint8Array): Promise<void> {
   const text = (await updateInSlices(createHash('sha256'), content)).digest('hex')
+  const md5 = await md5Of(content)
   // The cast is safe, because UploadPartCommand differs from PutObjectCommand only in its input type.
   const { middlewareStack } = command as PutObjectCommand
   middlewareStack.add(
     (next) => (args) => {
       const { headers } = args.request as { readonly headers: Record<string, string> }
       headers['x-amz-content-sha256'] = text
+      if (md5 !== undefined) headers['content-md5'] = md5
       return next(args)
     },
     { step: 'build', name: 'signContent' },
