@@ -399,3 +399,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 9m
         exp_samples: [{ labels: '{alertname="OttlaLogFailed"}', value: 1 }]
+  - name: a backup job that has stopped or never ran gets a ticket, as does a dead monitor, and a healthy job gets none
+    interval: 1m
+    input_series:
+      - { series: 'ottla_backup_newest_timestamp_seconds{destination="healthy"}', values: '1x59 3600x59 7200x59' }
+      - { series: 'ottla_backup_newest_timestamp_seconds{destination="stopped"}', values: '1x59 3600x119' }
+      - { series: 'ottla_backup_newest_timestamp_seconds{destination="empty"}', values: '0x179' }
+      - { series: 'ottla_backup_age_max_seconds{destination="healthy"}', values: '4000x179' }
+      - { series: 'ottla_backup_age_max_seconds{destination="stopped"}', values: '4000x179' }
+      - { series: 'ottla_backup_age_max_seconds{destination="empty"}', values: '4000x179' }
+      - { series: 'up{job="ottla-backup",instance="a"}', values: '1x179' }
+      - { series: 'up{job="ottla-backup",instance="b"}', values: '1x119 0x59' }
+    promql_expr_test:
+      - expr: count by (alertname, destination) (ALERTS{alertstate="firing"})
+        eval_time: 119m
+        exp_samples: [{ labels: '{alertname="OttlaBackupMissing",destination="empty"}', value: 1 }]
+      - expr: count by (alertname, destination, instance) (ALERTS{alertstate="firing"})
+        eval_time: 170m
+        exp_samples:
+          - { labels: '{alertname="OttlaBackupMissing",destination="empty"}', value: 1 }
+          - { labels: '{alertname="OttlaBackupMissing",destination="stopped"}', value: 1 }
+          - { labels: '{alertname="OttlaBackupMonitorDown",instance="b"}', value: 1 }

@@ -3,6 +3,7 @@
  * registers.
  */
 
+import { BACKUP_METRICS } from '@ottla/backup/metrics'
 import type { MetricDefinition } from '@ottla/base/metrics'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { METRIC_SECTIONS } from '@ottla/broker/testing/reference.ts'
@@ -42,6 +43,9 @@ corresponding metrics of Kafka. See [monitoring](../operate/monitoring.md) for d
     '## Balancer',
     'Reported by the controller, with [`balancer.enable=true`](../operate/balancer.md).',
     metricTable(Object.entries(BALANCER_METRICS)),
+    '## Backups',
+    'Reported by [`ottla backup monitor`](../operate/backup.md#notice-a-missing-backup).',
+    metricTable(Object.entries(BACKUP_METRICS)),
     '## Iceberg tables',
     'Reported by [`ottla table sync --listen HOST:PORT`](../develop/tables.md#run-it-continuously).',
     metricTable(Object.entries(TABLE_METRICS)),

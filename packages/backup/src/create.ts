@@ -8,19 +8,18 @@
  *
  * A partition that cannot be read to its end keeps what has been copied, and makes the backup partial (`damageOf`).
  */
-import { join } from 'node:path'
-import { getOrInsert, listed } from '@ottla/base'
+import { getOrInsert, listed, mapUntilFailure } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeCluster } from '@ottla/client/admin'
 import { findUnavailable, isCompacted, takeCut } from './cut.ts'
-import type { BackupDirectory } from './directory.ts'
+import type { Destination } from './destination.ts'
 import { Fetching, type FetchingOptions, type Range } from './fetching.ts'
 import { withinTopics } from './group-offsets.ts'
-import { type Backup, partitionsOf, SCHEMAS_TOPIC, segmentPath, settingOf, type TopicBackup } from './manifest.ts'
+import { type Backup, partitionsOf, SCHEMAS_TOPIC, type Segment, settingOf, type TopicBackup } from './manifest.ts'
 import { type OffsetBounds, PartitionCopy } from './partition-copy.ts'
+import type { SegmentSink } from './segment-sink.ts'
 import { isWanted, noSuchTopic, unmatchedPatterns } from './selection.ts'
 import {
-  allOf,
   persistently,
   readAcls,
   readGroups,
@@ -51,22 +50,29 @@ export interface CreatedBackup {
   readonly removed: readonly string[]
 }
 
+interface CopyOptions extends CreateOptions {
+  readonly previous: Backup | null
+  readonly sink: SegmentSink
+}
+
 interface TopicCopy {
   topic: SourceTopic
   readonly partitions: PartitionCopy[]
 }
 
 const PASSES_MAX = 20
+/** A partition that merges its small segments has two open files and a buffer. */
+const FINISHING_MAX = 32
 const OVERTAKEN_TEXT =
   'The cluster removes its records faster than they are copied. Raise --rate-limit, or the retention or min.compaction.lag.ms of the topic'
 
 export async function createBackup(
   client: Client,
-  directory: BackupDirectory,
+  directory: Destination,
   options: CreateOptions,
 ): Promise<CreatedBackup> {
-  await using _writing = await directory.beginWriting()
   const timeMs = client.ports.clock.wallMs()
+  await using writing = await directory.beginWriting(timeMs)
   const read = <T>(step: () => Promise<T>) => persistently(client, step, options)
   const { clusterId } = await describeCluster(client, { signal: options.signal })
   const previous = previousBackup(directory, { clusterId, onWarning: options.onWarning })
@@ -77,7 +83,7 @@ export async function createBackup(
   const quotas = await read(() => readQuotas(client, options))
   const users = await read(() => readUsers(client, options))
   const { groups, damage: groupDamage } = await read(() => readGroups(client, surveyed.groups, options))
-  using copies = new TopicCopies(client, directory, { ...options, previous })
+  using copies = new TopicCopies(client, directory, { ...options, previous, sink: writing.sink })
   await copies.copy()
   const topics = await copies.finish()
   const topicIds = new Map(surveyed.topics.map(({ name, topicId }) => [name, topicId]))
@@ -85,10 +91,9 @@ export async function createBackup(
     copies.truncatedMeanwhile.has(name) || (topicIds.get(name) ?? topicId) !== topicId
   const clockWarning = directory.clockWarning(timeMs)
   if (clockWarning !== null) options.onWarning(clockWarning)
-  const id = directory.nextId(timeMs)
   const selection = { topic: options.topic, exclude: options.exclude }
-  const backup = {
-    id,
+  const backup = await writing.publish({
+    id: writing.id,
     timeMs,
     clusterId,
     selection,
@@ -97,9 +102,9 @@ export async function createBackup(
     ...(groupDamage.length > 0 && { groupDamage }),
     acls,
     quotas,
-  }
-  directory.publish(backup)
-  const { removed, spared } = await directory.prune(options.keep ?? Number.POSITIVE_INFINITY)
+  })
+  const { removed, spared } =
+    options.keep === undefined ? { removed: [], spared: [] } : await writing.prune(options.keep)
   for (const sentence of spared) options.onWarning(sentence)
   const changes = previous === null ? [] : changesSince(previous, { ...options, topics, truncated: copies.truncated })
   const { overtaken } = copies
@@ -118,7 +123,7 @@ function checkPatterns(topics: readonly { readonly name: string }[], options: Cr
 
 /** Returns the newest backup whose manifest is intact. Throws if it belongs to another cluster. */
 function previousBackup(
-  directory: BackupDirectory,
+  directory: Destination,
   { clusterId, onWarning }: Pick<CreateOptions, 'onWarning'> & Pick<Backup, 'clusterId'>,
 ): Backup | null {
   for (const id of directory.ids().toReversed()) {
@@ -128,7 +133,7 @@ function previousBackup(
     else {
       const risk = '--keep would replace its backups with those of this one'
       throw new Error(
-        `${directory.path} has the backups of the cluster ${backup.clusterId}, but this is the cluster ${clusterId}. Use another directory, because ${risk}`,
+        `${directory.path} has the backups of the cluster ${backup.clusterId}, but this is the cluster ${clusterId}. Use another directory or prefix, because ${risk}`,
       )
     }
   }
@@ -137,8 +142,8 @@ function previousBackup(
 
 class TopicCopies implements Disposable {
   readonly #client: Client
-  readonly #directory: BackupDirectory
-  readonly #options: CreateOptions & { readonly previous: Backup | null }
+  readonly #directory: Destination
+  readonly #options: CopyOptions
   readonly #topics = new Map<string, TopicCopy>()
   readonly #damage = new Map<string, string>()
   readonly #startMs: number
@@ -147,7 +152,7 @@ class TopicCopies implements Disposable {
   /** The topics that have lost records during this run, so that the groups' offsets may refer to other records. */
   readonly truncatedMeanwhile = new Set<string>()
 
-  constructor(client: Client, directory: BackupDirectory, options: CreateOptions & { previous: Backup | null }) {
+  constructor(client: Client, directory: Destination, options: CopyOptions) {
     this.#client = client
     this.#directory = directory
     this.#options = options
@@ -173,7 +178,7 @@ class TopicCopies implements Disposable {
   async copy(): Promise<void> {
     const fetching = new Fetching(this.#client, { ...this.#options, damage: this.#damage })
     for (let pass = 1; pass <= PASSES_MAX; pass++) {
-      const failed = await fetching.fetch(await this.#beginPass())
+      const failed = await fetching.fetch(await this.#beginPass(), this.#options.sink)
       for (const copy of failed) copy.doubt()
       for (const copy of this.#copies.filter(({ isTruncated }) => isTruncated)) {
         const topics = pass === 1 ? this.truncated : this.truncatedMeanwhile
@@ -189,12 +194,13 @@ class TopicCopies implements Disposable {
   }
 
   async finish(): Promise<TopicBackup[]> {
-    const { signal, onWarning } = this.#options
+    const { signal, onWarning, sink } = this.#options
     const elapsedMs = this.#client.ports.clock.monotonicMs() - this.#startMs
     const topics: TopicBackup[] = []
     const copies = this.#copies
-    const finished = await allOf(copies, async (copy) => [copy, await copy.finish()] as const, signal)
-    const stored = new Map(finished)
+    const finish = async (copy: PartitionCopy) => [copy, await copy.finish()] as const
+    const atOnceMax = Math.min(FINISHING_MAX, sink.partitionsAtOnceMax)
+    const stored = new Map(await mapUntilFailure(copies, finish, { signal, atOnceMax }))
     for (const { topic, partitions } of this.#topics.values()) {
       const { partitionCount: _, ...definition } = topic
       // A tombstone may have expired while its key's record was being copied, so the next backup must not continue.
@@ -267,14 +273,14 @@ class TopicCopies implements Disposable {
     partition: number,
     { before, hasSchemas }: { before: TopicBackup | undefined; hasSchemas: boolean },
   ) {
-    const { disk, incompletePath } = this.#directory
-    const { previous, full, signal, onWarning } = this.#options
-    const options = { disk, path: incompletePath, topic, partition, hasSchemas }
+    const { disk } = this.#directory
+    const { previous, sink, full, signal, onWarning } = this.#options
+    const options = { sink, topic, partition, hasSchemas }
     const stored = before?.topicId === topicId && full !== true ? before.partitions[partition] : undefined
     if (stored === undefined) return new PartitionCopy(options)
-    const path = this.#directory.pathOf(previous!.id)
+    const fileOf = (segment: Segment) => this.#directory.fileOf(previous!.id, `${topic}-${partition}`, segment)
     for (const segment of stored.segments) {
-      const file = join(path, segmentPath(`${topic}-${partition}`, segment.baseOffset))
+      const file = fileOf(segment)
       const stat = disk.stat(file)
       if (stat?.size === segment.bytes && stat.modifiedMs === segment.modifiedMs) continue
       const problem = await new Verifier(this.#directory, { signal }).problemOf(file, segment)
@@ -282,7 +288,7 @@ class TopicCopies implements Disposable {
       onWarning(`${problem}. This backup copies the partition again`)
       return new PartitionCopy(options)
     }
-    return new PartitionCopy({ ...options, previous: { stored, path } })
+    return new PartitionCopy({ ...options, previous: { stored, disk, fileOf } })
   }
 }
 

@@ -3,7 +3,8 @@ import { statSync } from 'node:fs'
 import { test } from 'node:test'
 import { DiskError, NodeDisk } from '@ottla/base/disk'
 import { TempDirectory } from '../../../tests/support/temp-directory.ts'
-import { BackupDirectory, chooseBackup } from './directory.ts'
+import { chooseBackup } from './destination.ts'
+import { BackupDirectory } from './directory.ts'
 import type { Backup } from './manifest.ts'
 import { SimulatedDisk } from './testing/simulated-backups.ts'
 import { writeBackup } from './testing/written-backups.ts'
@@ -40,7 +41,7 @@ test('without locks, a backup can be read, and a run names the cause', async () 
   }
   await directory.beginReading(FIRST, 'reader')[Symbol.asyncDispose]()
   assert.deepEqual(namesIn(directory), [FIRST])
-  await assert.rejects(directory.beginWriting(), /No locks/)
+  await assert.rejects(directory.beginWriting(0), /No locks/)
 })
 
 test('only directories with the name of a backup are listed', () => {
@@ -65,13 +66,13 @@ test('a run removes what a killed one has left, and releases the lock however it
   const directory = directoryWith('.incomplete/a-0', '.removed/a-0')
   const { disk, incompletePath } = directory
   disk.failNext({ operation: 'remove', code: 'EIO' })
-  await assert.rejects(directory.beginWriting(), { code: 'EIO' })
-  const writing = await directory.beginWriting()
+  await assert.rejects(directory.beginWriting(0), { code: 'EIO' })
+  const writing = await directory.beginWriting(0)
   assert.deepEqual([namesIn(directory), disk.list(incompletePath)], [['.incomplete', '.lock'], []])
-  await assert.rejects(directory.beginWriting(), /Another "ottla backup create" is writing/)
+  await assert.rejects(directory.beginWriting(0), /Another "ottla backup create" is writing/)
   disk.failNext({ operation: 'remove', code: 'EIO' })
   await writing[Symbol.asyncDispose]()
-  await (await directory.beginWriting())[Symbol.asyncDispose]()
+  await (await directory.beginWriting(0))[Symbol.asyncDispose]()
   assert.deepEqual(namesIn(directory), ['.lock'])
 })
 
@@ -162,6 +163,6 @@ test('only the owner can open the lock, so that no other user can block the back
   skip: process.platform === 'win32',
 }, async () => {
   using temporary = new TempDirectory('locked')
-  await using _writing = await new BackupDirectory(new NodeDisk(), temporary.path).beginWriting()
+  await using _writing = await new BackupDirectory(new NodeDisk(), temporary.path).beginWriting(0)
   assert.equal(statSync(temporary.of('.lock')).mode & 0o777, 0o600)
 })

@@ -12,40 +12,44 @@
  * written after it has been closed. Therefore each backup is whole without the others.
  */
 import { join } from 'node:path'
-import { errorMessageOf, listed } from '@ottla/base'
-import { type BlockingDisk, type DirectoryLock, DiskError, makeDurably, type NodeDisk } from '@ottla/base/disk'
+import { errorMessageOf } from '@ottla/base'
+import { type DirectoryLock, DiskError, makeDurably } from '@ottla/base/disk'
 import {
-  type Backup,
-  bytesOf,
-  damageOf,
-  decodeManifest,
-  encodeManifest,
-  MANIFEST_NAME,
-  SCHEMAS_TOPIC,
-  type Selection,
-} from './manifest.ts'
-import { isSelected, isWanted, noSuchTopic, unmatchedPatterns } from './selection.ts'
+  type BackupDisk,
+  Destination,
+  ID_PATTERN,
+  NOT_REPLACED_TEXT,
+  type Pruned,
+  type Serving,
+  surplusOf,
+  type Writing,
+} from './destination.ts'
+import { type Backup, decodeManifest, encodeManifest, MANIFEST_NAME, type Segment, segmentPath } from './manifest.ts'
+import { DiskSink } from './segment-sink.ts'
 
-const ID = /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ$/
+const ID = new RegExp(`^${ID_PATTERN}$`)
 const READER_PREFIX = '.reading-'
-/** Runs in quick succession get ids that are a little ahead of the clock. */
-const AHEAD_MS_MAX = 600_000
 
-export type BackupDisk = BlockingDisk & Pick<NodeDisk, 'link' | 'fileId' | 'makePrivate'>
-
-export class BackupDirectory {
+export class BackupDirectory extends Destination {
   readonly disk: BackupDisk
   readonly path: string
+  readonly savedPath: string
+  /** A disk is fastest with one sequential reader. */
+  readonly readsAtOnceMax = 1
   /** Where the next backup is written. */
   readonly incompletePath: string
 
   constructor(disk: BackupDisk, path: string) {
+    super()
     this.disk = disk
+    this.savedPath = join(path, '.saved')
     this.path = path
     this.incompletePath = join(path, '.incomplete')
   }
 
-  /** The ids of the backups, from the oldest to the newest. */
+  /** `ids` and `read` always show the present state. */
+  async refresh(): Promise<void> {}
+
   ids(): string[] {
     return this.disk
       .list(this.path)
@@ -57,7 +61,10 @@ export class BackupDirectory {
     return join(this.path, id)
   }
 
-  /** Returns the backup, or an error that names its manifest. */
+  fileOf(id: string, partitionName: string, { baseOffset }: Pick<Segment, 'baseOffset'>): string {
+    return join(this.path, id, segmentPath(partitionName, baseOffset))
+  }
+
   read(id: string): Backup | Error {
     const path = join(this.path, id, MANIFEST_NAME)
     try {
@@ -69,7 +76,7 @@ export class BackupDirectory {
   }
 
   /** Locks the directory, and prepares an empty `incompletePath`. The disposal removes whatever was not published. */
-  async beginWriting(): Promise<AsyncDisposable> {
+  async beginWriting(nowMs: number): Promise<Writing> {
     const { disk, path, incompletePath } = this
     makeDurably(disk, path)
     disk.makePrivate(join(path, '.lock'), { create: true })
@@ -82,55 +89,49 @@ export class BackupDirectory {
     try {
       await clean()
       disk.makeDirectory(incompletePath)
+      return {
+        id: this.nextId(nowMs),
+        sink: new DiskSink(disk, incompletePath),
+        publish: async (backup) => this.publish(backup),
+        prune: (keep) => this.prune(keep),
+        // A failed removal must not hide the error that has ended the run. The next run tries again, and reports it.
+        [Symbol.asyncDispose]: () => clean().then(lock.release, lock.release),
+      }
     } catch (error) {
       lock.release()
       throw error
     }
-    // A failed removal must not hide the error that has ended the run. The next run tries again, and reports it.
-    return { [Symbol.asyncDispose]: () => clean().then(lock.release, lock.release) }
-  }
-
-  /** An id sorts after all earlier ones, even if the clock was set back, because `prune` relies on that order. */
-  nextId(nowMs: number): string {
-    const newest = this.ids().at(-1)
-    return idAt(Math.max(nowMs, newest === undefined ? 0 : timeOf(newest) + 1000))
-  }
-
-  /** Returns a warning if `nextId` cannot name the next backup after this time, because a clock is or was wrong. */
-  clockWarning(nowMs: number): string | null {
-    const ahead = this.ids().find((id) => timeOf(id) > nowMs + AHEAD_MS_MAX)
-    if (ahead === undefined) return null
-    const advice = `Correct the clock if it is wrong. Otherwise move ${ahead} and the later backups to another directory, to get true names again`
-    return `This machine's time is ${idAt(nowMs)}, but the backup ${ahead} has a later one. The new backup's name is later still, so that it remains the newest. ${advice}`
   }
 
   /** Makes `incompletePath` a backup. The caller has fsynced the segments and their directories. */
-  publish(backup: Backup): void {
+  publish(backup: Backup): Backup {
     this.disk.replaceFile(join(this.incompletePath, MANIFEST_NAME), encodeManifest(backup))
     this.disk.rename(this.incompletePath, this.pathOf(backup.id))
     this.disk.syncDirectory(this.path)
+    return backup
   }
 
   /**
    * Removes each backup that `keep` newer, whole ones replace. Returns a sentence for each other backup beyond those.
    * A directory without a readable manifest is never removed, because it may be anything.
    */
-  async prune(keep: number): Promise<{ removed: string[]; spared: string[] }> {
+  async prune(keep: number): Promise<Pruned> {
     const ids = this.ids()
-    const kept: Backup[] = []
     const removed: string[] = []
     const spared: string[] = []
+    if (ids.length <= keep) return { removed, spared }
     const removedPath = join(this.path, '.removed')
-    const advice = 'Delete that directory when you no longer need it'
-    for (const id of ids.length > keep ? ids.toReversed() : []) {
+    const spare = (id: string, reason: string): void => {
+      const advice = 'Delete that directory when you no longer need it'
+      spared.push(`--keep does not remove ${this.pathOf(id)}, because ${reason}. ${advice}`)
+    }
+    for (const id of ids) {
       const backup = this.read(id)
-      if (backup instanceof Error) {
-        spared.push(`--keep does not remove ${this.pathOf(id)}, because ${backup.message}. ${advice}`)
-      } else if (kept.filter((newer) => replaces(newer, backup)).length < keep) {
-        const reason = 'newer backups are empty, leave out some of its topics, or are of another cluster'
-        if (kept.length >= keep) spared.push(`--keep does not remove ${this.pathOf(id)}, because ${reason}. ${advice}`)
-        if (damageOf(backup).length === 0) kept.push(backup)
-      } else if (await this.#isBeingRead(id)) {
+      if (backup instanceof Error) spare(id, backup.message)
+    }
+    for (const { id, isReplaced } of surplusOf(this, keep)) {
+      if (!isReplaced) spare(id, NOT_REPLACED_TEXT)
+      else if (await this.#isBeingRead(id)) {
         spared.push(`Another command is reading ${id}, so a later run will remove it`)
       } else {
         this.disk.rename(this.pathOf(id), removedPath)
@@ -142,8 +143,13 @@ export class BackupDirectory {
     return { removed, spared }
   }
 
+  async scratchFor(): Promise<null> {
+    return null
+  }
+
   /** Protects a backup from `prune` until the disposal. Throws if a reader of the same name is running. */
-  beginReading(id: string, reader: string): AsyncDisposable {
+  beginReading(id: string, reader: string): Serving {
+    const download = async (): Promise<void> => {}
     const path = join(this.path, `${READER_PREFIX}${id}-${reader}`)
     let lock: DirectoryLock | null
     try {
@@ -152,16 +158,19 @@ export class BackupDirectory {
     } catch {
       // A backup must remain readable on a file system that is read-only or full, or has no locks, so it is read
       // without the protection.
-      return { [Symbol.asyncDispose]: () => this.disk.removeTree(path).catch(() => {}) }
+      return { download, [Symbol.asyncDispose]: () => this.disk.removeTree(path).catch(() => {}) }
     }
     if (lock === null) throw new Error(`The same command is already running on the backup ${id}`)
     return {
+      download,
       [Symbol.asyncDispose]: async () => {
         lock.release()
         await this.disk.removeTree(path)
       },
     }
   }
+
+  async [Symbol.asyncDispose](): Promise<void> {}
 
   /** Also removes the locks of readers that have died. */
   async #isBeingRead(id: string): Promise<boolean> {
@@ -188,52 +197,4 @@ export class BackupDirectory {
       throw error
     }
   }
-}
-
-function idAt(timeMs: number): string {
-  return `${new Date(timeMs).toISOString().slice(0, 19).replaceAll(':', '-')}Z`
-}
-
-function timeOf(id: string): number {
-  return Date.parse(id.replace(/-(\d\d)-(\d\d)Z/, ':$1:$2Z'))
-}
-
-/** Whether the newer backup counts towards `--keep` for the older one. A topic that was deleted does not prevent that. */
-function replaces(newer: Backup, older: Backup): boolean {
-  const hasRecords = ({ topics }: Backup) =>
-    topics.some((topic) => topic.name !== SCHEMAS_TOPIC && bytesOf([topic]) > 0)
-  return (
-    newer.clusterId === older.clusterId &&
-    older.topics.every(({ name }) => isWanted(newer.selection, name)) &&
-    (hasRecords(newer) || !hasRecords(older))
-  )
-}
-
-/**
- * Returns the backup with this id, or else the newest one that has the selected topics, reduced to those topics. It
- * never passes over a damaged backup, because the user would get older records than expected.
- */
-export function chooseBackup(
-  directory: BackupDirectory,
-  options: Selection & { readonly backup?: string; readonly withSchemas?: boolean },
-): Backup {
-  const isChosen = options.withSchemas === true ? isWanted : isSelected
-  const ids = directory.ids().filter((id) => id === (options.backup ?? id))
-  const advice = `see "ottla backup list ${directory.path}"`
-  if (ids.length === 0) {
-    const what = options.backup === undefined ? 'no backups' : `no backup ${options.backup}: ${advice}`
-    throw new DiskError(`${directory.path} has ${what}`, 'ENOENT')
-  }
-  let missing: string[] = []
-  for (const id of ids.toReversed()) {
-    const backup = directory.read(id)
-    if (backup instanceof Error)
-      throw new Error(`${backup.message}. Choose another backup with --backup`, { cause: backup })
-    const unmatched = unmatchedPatterns(options, backup.topics)
-    if (unmatched.length === 0)
-      return { ...backup, topics: backup.topics.filter(({ name }) => isChosen(options, name)) }
-    if (missing.length === 0) missing = unmatched
-  }
-  const where = options.backup === undefined ? `No backup in ${directory.path} has` : `The backup ${ids[0]} lacks`
-  throw noSuchTopic(`${where} the topic ${listed(missing)}: ${advice}`)
 }

@@ -4,6 +4,7 @@ import { type Client, isOneOf } from '@ottla/client'
 import { type FetchedBatch, Fetcher, PartitionPosition } from '@ottla/client/consumer'
 import type { CutOptions } from './cut.ts'
 import type { PartitionCopy } from './partition-copy.ts'
+import type { SegmentSink } from './segment-sink.ts'
 
 export interface Range {
   readonly copy: PartitionCopy
@@ -19,8 +20,6 @@ export interface FetchingOptions {
   readonly onProgress?: ((done: { readonly records: number; readonly bytes: number }) => void) | undefined
 }
 
-/** Each partition that is being fetched has an open file. */
-const PARTITIONS_AT_ONCE_MAX = 128
 /** The remaining partitions count as damaged if no batch arrives for this long, which is enough for a failover. */
 const STALLED_MS_MAX = 60_000
 /** How long a topic may be missing before the topics are listed again. */
@@ -51,11 +50,14 @@ export class Fetching {
    * Resolves with the copies that are incomplete. Either their log was deleted or truncated meanwhile, or they have been
    * added to `damage`.
    */
-  async fetch(ranges: readonly Range[]): Promise<PartitionCopy[]> {
+  async fetch(
+    ranges: readonly Range[],
+    { partitionsAtOnceMax }: Pick<SegmentSink, 'partitionsAtOnceMax'>,
+  ): Promise<PartitionCopy[]> {
     const open = ranges.filter(({ offset, untilOffset }) => offset < untilOffset)
     const failed: PartitionCopy[] = []
-    for (let at = 0; at < open.length; at += PARTITIONS_AT_ONCE_MAX) {
-      const some = open.slice(at, at + PARTITIONS_AT_ONCE_MAX)
+    for (let at = 0; at < open.length; at += partitionsAtOnceMax) {
+      const some = open.slice(at, at + partitionsAtOnceMax)
       failed.push(...(await this.#fetchAtOnce(some)))
       const closed = await Promise.allSettled(some.map(({ copy }) => copy.pause()))
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason

@@ -1,6 +1,8 @@
 /** The library of `ottla backup`. */
+export { BackupBucket } from './bucket/bucket.ts'
 export { createBackup } from './create.ts'
-export { BackupDirectory, chooseBackup } from './directory.ts'
+export { chooseBackup, type Destination, newestComplete } from './destination.ts'
+export { BackupDirectory } from './directory.ts'
 export { type Backup, bytesOf, damageOf, offsetCountOf } from './manifest.ts'
 export { executeRestore } from './restore/execute.ts'
 export { planRestore, type RestorePlan } from './restore/plan.ts'

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { Disk } from '@ottla/base/disk'
 import { batchBaseOffset, batchesIn, batchLeaderEpoch, checkCrc, sealCrc } from '@ottla/protocol/records'
 import { LogWriter } from './log-writer.ts'
+import { DiskSink } from './segment-sink.ts'
 import { SimulatedDisk } from './testing/simulated-backups.ts'
 import { batchAt } from './testing/written-backups.ts'
 
@@ -32,7 +33,7 @@ function start(startOffset = 0) {
   const disk = new SimulatedDisk()
   disk.makeDirectory('/t-0')
   disk.syncAll()
-  return { disk, log: new LogWriter(disk, '/t-0', startOffset) }
+  return { disk, log: new LogWriter(new DiskSink(disk, '/'), 't-0', startOffset) }
 }
 
 for (const [name, startOffset, batches, files] of [

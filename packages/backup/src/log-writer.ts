@@ -1,11 +1,10 @@
 /**
- * Writes a partition's batches into a directory, as segments that Ottla and Apache Kafka can open. A broker builds
+ * Writes a partition's batches as segments that Ottla and Apache Kafka can open. A broker builds
  * their indexes and the producer state.
  *
  * Each batch is stored as the broker sent it, except that its leader epoch becomes 0, which its checksum does not cover.
  * Another cluster has its own epochs, and a Java consumer ignores a partition whose epoch is below that of its last batch.
  */
-import type { Disk } from '@ottla/base/disk'
 import {
   assignOffset,
   batchBaseOffset,
@@ -13,26 +12,25 @@ import {
   batchMaxTimestamp,
   buildEmptyBatch,
 } from '@ottla/protocol/records'
-import { type SchemaId, type Segment, segmentPath } from './manifest.ts'
+import type { SchemaId, Segment } from './manifest.ts'
+import type { SegmentSink } from './segment-sink.ts'
 import { SegmentWriter } from './segment-writer.ts'
 
-/** Expired records leave the backups in whole segments, so segments are smaller than a broker's. */
-const SEGMENT_BYTES_MAX = 128 * 1024 * 1024
 /** A broker's indexes store offsets as 32-bit values relative to the segment's base offset. */
 export const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1
 
 export class LogWriter implements Disposable {
-  readonly #disk: Disk
-  readonly #directory: string
+  readonly #sink: SegmentSink
+  readonly #name: string
   #writer: SegmentWriter | null = null
   /** The segments that have been closed. */
   readonly segments: Segment[] = []
   endOffset: number
 
   /** The first segment is named after `startOffset`, even if compaction has removed the batches there. */
-  constructor(disk: Disk, directory: string, startOffset: number) {
-    this.#disk = disk
-    this.#directory = directory
+  constructor(sink: SegmentSink, partitionName: string, startOffset: number) {
+    this.#sink = sink
+    this.#name = partitionName
     this.endOffset = startOffset
   }
 
@@ -41,7 +39,10 @@ export class LogWriter implements Disposable {
     const baseOffset = batchBaseOffset(batch, 0)
     const endOffset = batchLastOffset(batch, 0) + 1
     const writer = this.#writer
-    if (writer !== null && (writer.bytes >= SEGMENT_BYTES_MAX || endOffset - writer.baseOffset > SEGMENT_OFFSETS_MAX))
+    if (
+      writer !== null &&
+      (writer.bytes >= this.#sink.segmentBytesMax || endOffset - writer.baseOffset > SEGMENT_OFFSETS_MAX)
+    )
       await this.pause()
     // A broker rejects a gap between two segments, so empty batches bridge a gap that is too wide for one segment.
     while (baseOffset > this.endOffset && endOffset - this.endOffset > SEGMENT_OFFSETS_MAX) {
@@ -57,7 +58,7 @@ export class LogWriter implements Disposable {
     this.endOffset = endOffset
   }
 
-  /** Fsyncs and closes the open segment, which bounds the number of open files. */
+  /** Finishes the open segment, which bounds the open files or the memory. */
   async pause(): Promise<void> {
     if (this.#writer !== null) this.segments.push(await this.#writer.finish())
     this.#writer = null
@@ -67,14 +68,14 @@ export class LogWriter implements Disposable {
   async finish(): Promise<void> {
     if (this.segments.length === 0) this.#writer ??= this.#newWriter(this.endOffset)
     await this.pause()
-    await this.#disk.syncNames(this.#directory)
+    await this.#sink.sync(this.#name)
   }
 
   /** Removes the files. */
   discard(): void {
     this[Symbol.dispose]()
     for (const { baseOffset } of this.#writer === null ? this.segments : [...this.segments, this.#writer])
-      this.#disk.remove(segmentPath(this.#directory, baseOffset))
+      this.#sink.discard(this.#name, baseOffset)
   }
 
   [Symbol.dispose](): void {
@@ -82,6 +83,6 @@ export class LogWriter implements Disposable {
   }
 
   #newWriter(baseOffset: number): SegmentWriter {
-    return new SegmentWriter(this.#disk, segmentPath(this.#directory, baseOffset), baseOffset)
+    return new SegmentWriter(this.#sink, this.#name, baseOffset)
   }
 }

@@ -25,6 +25,8 @@ export interface Segment {
   readonly endOffset: number
   readonly bytes: number
   readonly crc32: number
+  /** In a bucket, the key of the object. */
+  readonly key?: string | undefined
   /** The file's modification time. If it differs, the next backup checks the file before it shares it. */
   readonly modifiedMs: number
   /** The earliest of the batches' timestamps, or null if none has one. */

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
-import type { PartitionBackup } from './manifest.ts'
+import { type PartitionBackup, type Segment, segmentPath } from './manifest.ts'
 import { PartitionCopy } from './partition-copy.ts'
+import { DiskSink } from './segment-sink.ts'
 import { SimulatedDisk } from './testing/simulated-backups.ts'
 import { batchAt } from './testing/written-backups.ts'
 
@@ -13,6 +14,16 @@ interface Copied {
   readonly isTruncated: boolean
 }
 
+function newCopy(disk: SimulatedDisk, path: string, copied?: Copied): PartitionCopy {
+  const fileOf = ({ baseOffset }: Segment) => segmentPath(`${copied!.path}/t-0`, baseOffset)
+  return new PartitionCopy({
+    sink: new DiskSink(disk, path),
+    topic: 't',
+    partition: 0,
+    previous: copied && { ...copied, fileOf },
+  })
+}
+
 /** Copies a log that has one batch at each of the offsets. */
 async function copyOf(
   offsets: number[],
@@ -21,7 +32,7 @@ async function copyOf(
   const disk = previous?.disk ?? new SimulatedDisk()
   const path = `/backup-${disk.list('/').length}`
   disk.makeDirectory(path)
-  using copy = new PartitionCopy({ disk, path, topic: 't', partition: 0, previous })
+  using copy = newCopy(disk, path, previous)
   const endOffset = (offsets.at(-1) ?? startOffset - 1) + 1
   for (let position = copy.begin({ startOffset, endOffset }, { isCompacted }); position < endOffset; ) {
     const baseOffset = offsets.find((offset) => offset >= position)!
@@ -129,7 +140,7 @@ test('only a refused link is replaced by a copy', async () => {
 
 test('a later pass continues the copy, checks its last batch only after a doubt, and reports new gaps', async () => {
   const disk = new SimulatedDisk()
-  using copy = new PartitionCopy({ disk, path: '/backup', topic: 't', partition: 0 })
+  using copy = newCopy(disk, '/backup')
   const begin = (startOffset: number, endOffset: number) =>
     copy.begin({ startOffset, endOffset }, { isCompacted: true })
   assert.deepEqual([begin(0, 4), copy.lastEpoch], [0, -1])
@@ -158,7 +169,7 @@ test('an unchanged log is linked, and copied only if the link is refused', async
   const previous = await copyOf([0, 1])
   const { disk } = previous
   const share = async (path: string) => {
-    using copy = new PartitionCopy({ disk, path, topic: 't', partition: 0, previous })
+    using copy = newCopy(disk, path, previous)
     assert.deepEqual(
       [copy.hasGaps, copy.begin({ startOffset: 0, endOffset: 2 }, { isCompacted: false }), copy.lastEpoch],
       [false, 1, -1],
@@ -177,7 +188,7 @@ test('an unchanged log is linked, and copied only if the link is refused', async
 
 test('an equal batch at another offset does not continue a copy', async () => {
   const previous = await copyOf([0])
-  using copy = new PartitionCopy({ disk: previous.disk, path: '/next', topic: 't', partition: 0, previous })
+  using copy = newCopy(previous.disk, '/next', previous)
   copy.begin({ startOffset: 0, endOffset: 6 }, { isCompacted: true })
   assert.equal(await copy.take(batchAt(5, { timestampMs: 0 })), false)
   assert.equal(await copy.take(batchAt(5)), true)

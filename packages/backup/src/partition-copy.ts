@@ -2,13 +2,12 @@
  * One partition of the backup that is being written: the segments that it shares with the previous backup, followed by
  * new ones. It decides whether the cluster's log still continues those segments, and otherwise starts again.
  */
-import { join } from 'node:path'
-import { DiskError } from '@ottla/base/disk'
+import type { Disk } from '@ottla/base/disk'
 import { batchBaseOffset, batchCrc, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records'
-import type { BackupDisk } from './directory.ts'
 import { LogWriter, SEGMENT_OFFSETS_MAX } from './log-writer.ts'
-import { type PartitionBackup, type Segment, segmentPath, sizeOf } from './manifest.ts'
+import { type PartitionBackup, type Segment, sizeOf } from './manifest.ts'
 import { schemaIdsIn } from './schema-ids.ts'
+import type { SegmentSink } from './segment-sink.ts'
 import { SegmentWriter } from './segment-writer.ts'
 
 export interface OffsetBounds {
@@ -17,15 +16,19 @@ export interface OffsetBounds {
 }
 
 export interface PartitionCopyOptions {
-  readonly disk: BackupDisk
-  /** The directory of the new backup. */
-  readonly path: string
+  readonly sink: SegmentSink
   readonly topic: string
   readonly partition: number
   /** Whether to record the schema ids, for which each batch is decompressed. */
   readonly hasSchemas?: boolean
-  /** The partition in the previous backup, whose files are intact, and the directory of that backup. */
-  readonly previous?: { readonly stored: PartitionBackup; readonly path: string } | undefined
+  /** The partition in the previous backup, whose files are intact. */
+  readonly previous?: PreviousPartition | undefined
+}
+
+interface PreviousPartition {
+  readonly stored: PartitionBackup
+  readonly disk: Disk
+  readonly fileOf: (segment: Segment) => string
 }
 
 /** Each run adds a segment. This many small ones in a row are merged, so that hourly runs do not add files forever. */
@@ -37,7 +40,7 @@ export class PartitionCopy implements Disposable {
   readonly partition: number
   readonly name: string
   readonly #options: PartitionCopyOptions
-  /** The segments of the previous backup that this one keeps. `finish` links them. */
+  /** The segments of the previous backup that this one keeps. `finish` shares them. */
   #shared: Segment[]
   /** The segments that this run writes. */
   #log: LogWriter
@@ -137,9 +140,8 @@ export class PartitionCopy implements Disposable {
     return this.#log.pause()
   }
 
-  /** Completes the partition's directory, and makes it durable. */
+  /** Completes the partition's segments. */
   async finish(): Promise<PartitionBackup> {
-    const { disk, path } = this.#options
     await this.pause()
     const shared: Segment[] = []
     const small = this.#smallTail()
@@ -147,7 +149,7 @@ export class PartitionCopy implements Disposable {
       shared.push(await this.#share(segment))
     if (small.length > 0) shared.push(await this.#merge(small))
     const segments = [...shared, ...this.#log.segments]
-    if (segments.length > 0) await disk.syncNames(join(path, this.name))
+    if (segments.length > 0) await this.#options.sink.sync(this.name)
     const { startOffset, endOffset } = this
     const fullCopyBytes = this.#fullCopyBytes ?? sizeOf(segments)
     return { startOffset, endOffset, segments, lastBatch: this.#lastBatch, fullCopyBytes }
@@ -188,31 +190,19 @@ export class PartitionCopy implements Disposable {
   }
 
   async #share(segment: Segment): Promise<Segment> {
-    const { disk, path, previous } = this.#options
-    disk.makeDirectory(join(path, this.name))
-    try {
-      disk.link(this.#pathOf(segment, previous!.path), this.#pathOf(segment))
-      return { ...segment, modifiedMs: disk.stat(this.#pathOf(segment))!.modifiedMs }
-    } catch (error) {
-      // File systems differ in how they refuse a link. Any other cause makes the copy fail too.
-      if (!(error instanceof DiskError)) throw error
-      this.lacksHardLinks = true
-      return await this.#merge([segment])
-    }
+    const shared = this.#options.sink.share(this.name, segment, this.#options.previous!.fileOf(segment))
+    this.lacksHardLinks ||= shared === null
+    return shared ?? (await this.#merge([segment]))
   }
 
   async #merge(segments: readonly Segment[]): Promise<Segment> {
-    using writer = new SegmentWriter(this.#options.disk, this.#pathOf(segments[0]!), segments[0]!.baseOffset)
-    for (const segment of segments)
-      await writer.appendFile(this.#pathOf(segment, this.#options.previous!.path), segment)
+    const { disk, fileOf } = this.#options.previous!
+    using writer = new SegmentWriter(this.#options.sink, this.name, segments[0]!.baseOffset)
+    for (const segment of segments) await writer.appendFile(disk, fileOf(segment), segment)
     return await writer.finish()
   }
 
   #newLog(startOffset: number): LogWriter {
-    return new LogWriter(this.#options.disk, join(this.#options.path, this.name), startOffset)
-  }
-
-  #pathOf({ baseOffset }: Segment, directory = this.#options.path): string {
-    return join(directory, segmentPath(this.name, baseOffset))
+    return new LogWriter(this.#options.sink, this.name, startOffset)
   }
 }

@@ -2,11 +2,10 @@
  * Finds the schemas that a topic's records use. The result has candidates, because a binary key or value may begin like
  * one that has a schema id.
  */
-import { join } from 'node:path'
 import { schemaIdOf } from '@ottla/broker/schema-ids'
 import { batchAttributes, isControl, isMalformedRecords, RecordReader } from '@ottla/protocol/records'
-import type { BackupDirectory } from './directory.ts'
-import { type Backup, partitionsOf, type SchemaId, segmentPath, type TopicBackup } from './manifest.ts'
+import type { Destination } from './destination.ts'
+import { type Backup, partitionsOf, type SchemaId, type TopicBackup } from './manifest.ts'
 import { batchesOf } from './segment-reader.ts'
 
 export interface SchemaIdsOptions {
@@ -31,7 +30,7 @@ export function schemaIdsIn(batch: Buffer): SchemaId[] {
 
 /** Takes the ids from the manifest, and reads the segments for which it has none. */
 export async function schemaIdsOf(
-  directory: BackupDirectory,
+  directory: Destination,
   { id }: Backup,
   { topic, among, signal }: SchemaIdsOptions,
 ): Promise<Set<SchemaId>> {
@@ -40,13 +39,10 @@ export async function schemaIdsOf(
     for (const one of ids) if (among.has(one)) found.add(one)
   }
   for (const { name, segments } of partitionsOf([topic])) {
-    for (const { baseOffset, schemaIds } of segments) {
-      if (schemaIds !== undefined) add(schemaIds)
+    for (const segment of segments) {
+      if (segment.schemaIds !== undefined) add(segment.schemaIds)
       else {
-        for await (const batch of batchesOf(
-          directory.disk,
-          join(directory.pathOf(id), segmentPath(name, baseOffset)),
-        )) {
+        for await (const batch of batchesOf(directory.disk, directory.fileOf(id, name, segment))) {
           signal.throwIfAborted()
           add(schemaIdsIn(batch))
         }

@@ -1,32 +1,24 @@
 /** Writes one segment file of a backup, and computes its entry for the manifest. */
-import { dirname } from 'node:path'
 import { crc32 } from 'node:zlib'
-import type { Disk, DiskFile } from '@ottla/base/disk'
+import type { Disk } from '@ottla/base/disk'
 import type { SchemaId, Segment } from './manifest.ts'
 import { chunksOf } from './segment-reader.ts'
+import type { NewSegment, SegmentSink } from './segment-sink.ts'
 
 /** Binary keys and values can look like any number of ids, which would fill the manifest. */
 const SCHEMA_IDS_MAX = 100
 
 export class SegmentWriter implements Disposable {
   readonly baseOffset: number
-  readonly #disk: Disk
-  readonly #file: DiskFile
+  readonly #file: NewSegment
   bytes = 0
   #checksum = 0
   #endOffset = 0
   #oldestMs: number | null = null
   #schemaIds: Set<SchemaId> | undefined = new Set()
 
-  constructor(disk: Disk, path: string, baseOffset: number) {
-    // An existing file may be a hard link into an earlier backup.
-    if (disk.exists(path))
-      throw new Error(
-        `${path} already exists. Topics whose names differ only in case need a case-sensitive file system`,
-      )
-    disk.makeDirectory(dirname(path))
-    this.#disk = disk
-    this.#file = disk.open(path, { create: true })
+  constructor(sink: SegmentSink, partitionName: string, baseOffset: number) {
+    this.#file = sink.create(partitionName, baseOffset)
     this.baseOffset = baseOffset
   }
 
@@ -44,9 +36,9 @@ export class SegmentWriter implements Disposable {
   }
 
   /** Appends another segment. Rejects if that one is damaged, which the new checksum would otherwise conceal. */
-  async appendFile(path: string, segment: Segment): Promise<void> {
+  async appendFile(disk: Disk, path: string, segment: Segment): Promise<void> {
     let checksum = 0
-    for await (const chunk of chunksOf(this.#disk, path)) {
+    for await (const chunk of chunksOf(disk, path)) {
       checksum = crc32(chunk, checksum)
       this.append(chunk, segment)
     }
@@ -54,22 +46,19 @@ export class SegmentWriter implements Disposable {
       throw new Error(`${path} is damaged: its checksum is wrong. Run the command again with --full`)
   }
 
-  /** Fsyncs and closes the file. */
   async finish(): Promise<Segment> {
-    await this.#file.sync()
-    this.#file.close()
     return {
       baseOffset: this.baseOffset,
       endOffset: this.#endOffset,
       bytes: this.bytes,
       crc32: this.#checksum,
-      modifiedMs: this.#disk.stat(this.#file.path)!.modifiedMs,
+      ...(await this.#file.finish()),
       oldestMs: this.#oldestMs,
       ...(this.#schemaIds && { schemaIds: [...this.#schemaIds] }),
     }
   }
 
   [Symbol.dispose](): void {
-    this.#file.close()
+    this.#file[Symbol.dispose]()
   }
 }

@@ -14,7 +14,7 @@ import {
   listTopics,
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { chooseBackup } from './directory.ts'
+import { chooseBackup } from './destination.ts'
 import { randomName, ServedBackup } from './served-backup.ts'
 import { BackupFixture, valuesOf } from './testing/backup-fixture.ts'
 

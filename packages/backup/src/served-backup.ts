@@ -13,7 +13,7 @@ import { type Client, openClient } from '@ottla/client'
 import { abortTransaction, alterGroupOffsets, createAcls, createTopics, describeProducers } from '@ottla/client/admin'
 import type { Acl } from '@ottla/protocol'
 import { describesLogs, formatCheckpoint, LOG_START_NAME, PARTITION_METADATA_NAME } from '@ottla/storage'
-import type { BackupDirectory } from './directory.ts'
+import type { Destination } from './destination.ts'
 import {
   type Backup,
   type PartitionBackup,
@@ -23,6 +23,7 @@ import {
   segmentPath,
   type TopicDefinition,
 } from './manifest.ts'
+import { overriding } from './overriding.ts'
 import { servedSettings } from './topic-settings.ts'
 
 export interface ServedOptions {
@@ -46,9 +47,11 @@ const SETTINGS: Settings = {
 const SETUP_MS_MAX = 600_000
 
 /** A segment may be the first `bytes` of a file elsewhere, for a restore that cuts or extends a log. */
-interface ServedSegment extends Pick<Segment, 'baseOffset' | 'bytes'> {
+interface ServedSegment extends Pick<Segment, 'baseOffset' | 'bytes' | 'key'> {
   readonly path?: string
 }
+
+type ServedFile = Required<Pick<ServedSegment, 'path' | 'bytes'>>
 
 interface ServedPartition extends Pick<PartitionBackup, 'startOffset' | 'endOffset'> {
   readonly segments: readonly ServedSegment[]
@@ -63,14 +66,14 @@ export class ServedBackup implements AsyncDisposable {
   readonly #path: string
   readonly #options: ServedOptions
   /** The files in the backup, by the paths of the empty files that stand for them in the scratch directory. */
-  readonly #segments = new Map<string, Required<ServedSegment>>()
+  readonly #segments = new Map<string, ServedFile>()
 
   /** Prepares the scratch directory. The broker's first start there reads all segments, to build their indexes. */
-  static async open(directory: BackupDirectory, backup: ServedContent, options: ServedOptions): Promise<ServedBackup> {
+  static async open(directory: Destination, backup: ServedContent, options: ServedOptions): Promise<ServedBackup> {
     const served = new ServedBackup(directory.disk, options)
     try {
       await served.#setUp((client) => createReadOnlyTopics(client, backup))
-      served.#addSegments(directory.pathOf(backup.id), backup)
+      served.#addSegments(directory, backup)
       if (options.purpose === 'look') await served.#setUp((client) => prepareLook(client, backup, options))
       return served
     } catch (error) {
@@ -115,7 +118,7 @@ export class ServedBackup implements AsyncDisposable {
   }
 
   /** Replaces the empty logs. A broker rebuilds the indexes and the producer state of segments that have none. */
-  #addSegments(backupPath: string, { topics }: ServedContent): void {
+  #addSegments(directory: Destination, { id, topics }: ServedContent): void {
     const disk = this.#disk
     const create = (path: string) => disk.open(join(this.#path, path), { create: true }).close()
     for (const { name } of disk.list(this.#path)) if (describesLogs(name)) disk.remove(join(this.#path, name))
@@ -130,7 +133,7 @@ export class ServedBackup implements AsyncDisposable {
       for (const { baseOffset } of [...segments, { baseOffset: endOffset }]) create(segmentPath(name, baseOffset))
       for (const segment of segments) {
         const path = segmentPath(name, segment.baseOffset)
-        this.#segments.set(join(this.#path, path), { path: join(backupPath, path), ...segment })
+        this.#segments.set(join(this.#path, path), { path: directory.fileOf(id, name, segment), ...segment })
       }
     }
   }
@@ -186,7 +189,7 @@ export function check<Outcome extends { readonly error: Error | null }>(outcomes
 }
 
 /** Returns a disk on which each key of `segments` has the content of its value, which is opened read-only. */
-function withSegments(disk: BlockingDisk, segments: ReadonlyMap<string, Required<ServedSegment>>): BlockingDisk {
+function withSegments(disk: BlockingDisk, segments: ReadonlyMap<string, ServedFile>): BlockingDisk {
   const open: BlockingDisk['open'] = (path, options) => {
     const original = segments.get(join(path))
     if (original === undefined) return disk.open(path, options)
@@ -199,14 +202,4 @@ function withSegments(disk: BlockingDisk, segments: ReadonlyMap<string, Required
     return original === undefined ? disk.stat(path) : { ...disk.stat(original.path)!, size: original.bytes }
   }
   return overriding(disk, { open, stat })
-}
-
-/** The result is no instance of the target's class, so the broker gives no work to threads with their own disk. */
-function overriding<Target extends object>(target: Target, overrides: Partial<Target>): Target {
-  return new Proxy(overrides, {
-    get: (_, key) => {
-      const value = Reflect.get(Object.hasOwn(overrides, key) ? overrides : target, key)
-      return typeof value === 'function' ? value.bind(target) : value
-    },
-  }) as Target
 }

@@ -1,9 +1,9 @@
 /** Checks the segment files of backups against their manifests. */
-import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { mapUntilFailure } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
-import type { BackupDirectory } from './directory.ts'
-import { type Backup, partitionsOf, type Segment, segmentPath } from './manifest.ts'
+import type { Destination } from './destination.ts'
+import { type Backup, partitionsOf, type Segment } from './manifest.ts'
 import { chunksOf } from './segment-reader.ts'
 
 const PROBLEMS_LISTED_MAX = 20
@@ -18,28 +18,26 @@ export interface VerifierOptions {
 
 /** Reads a file that several backups share only once. */
 export class Verifier {
-  readonly #directory: BackupDirectory
+  readonly #directory: Destination
   readonly #options: VerifierOptions
   /** The checksums of the files that were read, by `NodeDisk.fileId`. */
   readonly #checksums = new Map<string | null, number>()
   #bytes = 0
 
-  constructor(directory: BackupDirectory, options: VerifierOptions) {
+  constructor(directory: Destination, options: VerifierOptions) {
     this.#directory = directory
     this.#options = options
   }
 
   /** Returns a sentence for each file that is missing, unreadable or damaged. */
   async problemsOf({ id, topics }: Backup): Promise<string[]> {
-    const problems: string[] = []
-    for (const { name, segments } of partitionsOf(topics)) {
-      for (const segment of segments) {
-        const path = join(this.#directory.pathOf(id), segmentPath(name, segment.baseOffset))
-        const problem = await this.problemOf(path, segment)
-        if (problem !== null) problems.push(problem)
-      }
-    }
-    return problems
+    const files = partitionsOf(topics).flatMap(({ name, segments }) => segments.map((segment) => ({ name, segment })))
+    const problems = await mapUntilFailure(
+      files,
+      ({ name, segment }) => this.problemOf(this.#directory.fileOf(id, name, segment), segment),
+      { signal: this.#options.signal, atOnceMax: this.#directory.readsAtOnceMax },
+    )
+    return problems.filter((problem) => problem !== null)
   }
 
   async problemOf(path: string, segment: Segment): Promise<string | null> {
@@ -73,7 +71,7 @@ export class Verifier {
 }
 
 /** Rejects with an error that names the missing and damaged files of the backup's topics, if there are any. */
-export async function checkFiles(directory: BackupDirectory, backup: Backup, options: VerifierOptions): Promise<void> {
+export async function checkFiles(directory: Destination, backup: Backup, options: VerifierOptions): Promise<void> {
   const problems = await new Verifier(directory, options).problemsOf(backup)
   if (problems.length === 0) return
   const advice = 'Choose another backup with --backup, or leave out these topics with --exclude'

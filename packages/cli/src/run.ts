@@ -35,7 +35,7 @@ async function runToCompletion(args: readonly string[], context: CommandContext)
   try {
     const program = buildProgram(async (act) => await act(context), args)
     program.hook('preAction', (_, command) => {
-      isVerdict = VERDICT_COMMANDS.includes(pathOf(command))
+      isVerdict = VERDICT_COMMANDS.includes(pathOf(command)) || 'maxAge' in command.opts()
     })
     configureOutput(program, context)
     if (args.length === 0) program.outputHelp()

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { BACKUP_METRICS } from '@ottla/backup/metrics'
 import { Broker } from '@ottla/broker'
 import { LATE_SECONDS, VERY_LATE_SECONDS } from '@ottla/insight/groups'
 import { BALANCER_METRICS, HEALTH_METRICS } from '@ottla/server/testing/reference.ts'
@@ -25,6 +26,8 @@ test('a broker exposes every metric that the rules and the dashboard use', async
   for (const name of Object.keys(BALANCER_METRICS)) known.add(name)
   // Only `ottla start` reports these (tests/e2e/health.test.ts).
   for (const name of Object.keys(HEALTH_METRICS)) known.add(name)
+  // Only `ottla backup monitor` reports these (packages/cli/src/commands/backup-bucket.test.ts).
+  for (const name of Object.keys(BACKUP_METRICS)) known.add(name)
   for (const file of ['alerts.yml', 'dashboard.json']) {
     const queried = readFileSync(`${FOLDER}${file}`, 'utf8').match(/\b(ottla|kafka|process)_\w+/g)!
     const missing = queried.filter((name) => !known.has(name.replace(/_bucket$/, '')))

@@ -1,12 +1,12 @@
 /** Chooses the backup to restore from, unless `--backup` names it. */
 import { listConfigResources } from '@ottla/client/admin'
-import { chooseBackup } from '../directory.ts'
+import { chooseBackup } from '../destination.ts'
 import type { Backup } from '../manifest.ts'
 import { unmatchedPatterns } from '../selection.ts'
 import { noneIfUnsupported } from '../source.ts'
 import { linkNameOf } from './link.ts'
 import type { BackupContext, RestoreContext } from './request.ts'
-import { SavedRecords } from './saved-records.ts'
+import { canSave, SavedRecords } from './saved-records.ts'
 
 /** Returns the readable backups that have the selected topics, with only those topics, the newest first. */
 export function* candidatesOf({ directory, request }: BackupContext): Generator<Backup> {
@@ -42,7 +42,9 @@ export async function interruptedBackup(context: RestoreContext, clusterId: stri
   if (request.backup !== undefined) return null
   const links: string[] = await listConfigResources(client, 'link', { signal }).catch(noneIfUnsupported)
   const hasSaved = ({ topics }: Backup) =>
-    request.as === undefined && topics.some((stored) => !new SavedRecords(context, { stored, clusterId }).isEmpty)
+    request.as === undefined &&
+    canSave(context) &&
+    topics.some((stored) => !new SavedRecords(context, { stored, clusterId }).isEmpty)
   let saving: Backup | null = null
   for (const backup of candidatesOf(context)) {
     if (links.includes(linkNameOf(backup, request))) return backup

@@ -38,7 +38,7 @@ import { Staging } from './staging.ts'
 import type { PlannedTopic } from './topic-plan.ts'
 
 export interface ExecuteOptions {
-  readonly onProgress?: (step: 'Verifying' | 'Copying', share: number) => void
+  readonly onProgress?: (step: 'Downloading' | 'Verifying' | 'Copying', share: number) => void
   /** How long the connected producers of a recreated topic must not have written. */
   readonly quietMs?: number
 }
@@ -65,7 +65,10 @@ export async function executeRestore(
   const { link, findings, groups } = plan
   if (findings.obstacles.length > 0) throw new Error(findings.obstacles.join('\n'))
   if (link !== null) {
-    await using _reading = context.directory.beginReading(plan.backup.id, link.name.split('-').at(-1)!)
+    await using serving = context.directory.beginReading(plan.backup.id, link.name.split('-').at(-1)!)
+    const total = bytesOf(plan.backup.topics)
+    if (!plan.isCopied)
+      await serving.download(plan.backup, (bytes) => options.onProgress?.('Downloading', bytes / total))
     return { problems: await new TopicRestore(context, plan, options).run(), savedOffsets: new Map() }
   }
   const savedOffsets = new Map<string, string>()

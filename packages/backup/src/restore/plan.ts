@@ -3,7 +3,7 @@ import { listed } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
 import { describeCluster, matchesAny } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
-import { chooseBackup } from '../directory.ts'
+import { chooseBackup } from '../destination.ts'
 import { type Backup, damageOf, SCHEMAS_TOPIC } from '../manifest.ts'
 import { isSelected } from '../selection.ts'
 import { checkFiles } from '../verification.ts'
@@ -26,7 +26,7 @@ import { linkNameOf, RestoreLink } from './link.ts'
 import { checkCompaction, checkOlderBackups, checkWhole } from './older-backups.ts'
 import { describeReplacement } from './replacement.ts'
 import { Findings, type RestoreContext, readingOf } from './request.ts'
-import { SavedRecords } from './saved-records.ts'
+import { canSave, SavedRecords } from './saved-records.ts'
 import { planSchemas, type SchemaPlan, storedRegistry, subjectsIn } from './schemas.ts'
 import { hasRecords, logsOf, type StoredLog } from './stored-log.ts'
 import { cutAt } from './time-cut.ts'
@@ -47,6 +47,9 @@ export interface RestorePlan extends Access {
   readonly damage: readonly string[]
   readonly findings: Findings
 }
+
+const SAVE_ADVICE =
+  'The restore first saves what it replaces. Add --save-to DIRECTORY, on a disk that outlasts this command'
 
 /** Rejects if the request cannot be met. What an option can decide is among the plan's obstacles instead. */
 export async function planRestore(context: RestoreContext): Promise<RestorePlan> {
@@ -77,6 +80,7 @@ async function planWithoutTopics(context: RestoreContext): Promise<RestorePlan> 
   const groups = await planNamedGroups(context, backup, findings)
   const ends = new Map(backup.topics.map(({ name, partitions }) => [name, partitions]))
   await checkGroups(context, { groups, logs: ends }, findings)
+  if (!canSave(context) && groups.some(({ present }) => present.length > 0)) findings.obstacles.push(SAVE_ADVICE)
   const schemas = subjects.length === 0 ? null : await planSchemas(context, { backup, topics: [], subjects }, findings)
   const isUsed = (name: string) =>
     name === SCHEMAS_TOPIC
@@ -128,6 +132,8 @@ async function planForTopics(context: RestoreContext): Promise<RestorePlan> {
   if (request.as !== undefined) used.groupDamage = []
   checkWhole(context, used, findings)
   if (!isCopied) await checkCluster(context, { topics, groups, link: link.name }, findings)
+  const scratch = isCopied || topics.length === 0 ? null : await directory.scratchFor(used)
+  if (scratch !== null) findings[scratch.isAvailable ? 'notes' : 'obstacles'].push(scratch.text)
   const access = request.topic === undefined ? await planAccess(context, backup, findings) : { acls: [], quotas: [] }
   const copying = { link: topics.length > 0 || isCopied ? link : null, isCopied, topics }
   return { ...copying, ...access, backup: used, groups, ends, schemas, damage: damageOf(used), findings }
@@ -201,7 +207,7 @@ async function placeTopics(context: RestoreContext, placing: Placing, findings: 
   const refused: { present: PresentTopic; verdict: Refusal }[] = []
   for (const topic of placing.selected) {
     const present = placing.present.get(topic.name)
-    const saved = new SavedRecords(context, { stored: topic.stored, clusterId })
+    const saved = canSave(context) ? new SavedRecords(context, { stored: topic.stored, clusterId }) : null
     const isFree = present === undefined || present.link === link
     // A registry that exists gets the backup's subjects instead.
     if (topic.name === SCHEMAS_TOPIC && present?.link !== link && (!isFree || request.schemaContext !== undefined))
@@ -209,14 +215,16 @@ async function placeTopics(context: RestoreContext, placing: Placing, findings: 
     if (isFree || isCopied) {
       chosen.push({
         ...topic,
-        replacement: saved.isEmpty || request.as !== undefined ? null : { saved, present: null },
+        replacement: saved === null || saved.isEmpty || request.as !== undefined ? null : { saved, present: null },
       })
       continue
     }
     const isOriginalCluster = clusterId === backup.clusterId
     const verdict = verdictOf(await factsOf(context, { ...topic, present, isOriginalCluster }), request)
-    if (verdict === 'replace') chosen.push({ ...topic, replacement: { saved, present } })
-    else if (verdict === 'keep') findings.notes.push(`${topic.name}: It was restored already, and stays as it is`)
+    if (verdict === 'replace') {
+      if (saved === null) findings.obstacles.push(`${topic.name}: It was created again. ${SAVE_ADVICE}`)
+      else chosen.push({ ...topic, replacement: { saved, present } })
+    } else if (verdict === 'keep') findings.notes.push(`${topic.name}: It was restored already, and stays as it is`)
     else refused.push({ present, verdict })
   }
   if (refused.length > 0) throw refusalOf(refused, [...findings.obstacles, ...findings.warnings])

@@ -1,6 +1,6 @@
 /** What the user asks of a restore, and what each of its steps works with. */
 import type { Client } from '@ottla/client'
-import type { BackupDirectory } from '../directory.ts'
+import type { Destination } from '../destination.ts'
 import type { Selection } from '../manifest.ts'
 import type { ServedOptions } from '../served-backup.ts'
 import type { PartitionerName } from './partitioners.ts'
@@ -41,7 +41,7 @@ export interface RestoreRequest extends Selection {
   readonly acls?: 'restore' | 'skip' | undefined
   readonly allowExpiry?: boolean | undefined
   readonly allowPartial?: boolean | undefined
-  /** The directory for what the restore replaces. Default: `.saved` among the backups. */
+  /** The directory for what the restore replaces. Default: `.saved` in a directory of backups. */
   readonly saveTo?: string | undefined
   /** Default: a free port, on the address through which this machine reaches the brokers. */
   readonly listen?: Address | undefined
@@ -51,7 +51,7 @@ export interface RestoreRequest extends Selection {
 
 export interface RestoreContext {
   readonly client: Client
-  readonly directory: BackupDirectory
+  readonly directory: Destination
   readonly request: RestoreRequest
   readonly signal: AbortSignal
   /** For the brokers that serve the backup. Default: those of this machine. */

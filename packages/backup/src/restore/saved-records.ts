@@ -10,13 +10,14 @@
  */
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { errorMessageOf } from '@ottla/base'
+import { assert, errorMessageOf } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { formatIsoTime } from '@ottla/base/time'
 import { type Client, Coordinator } from '@ottla/client'
 import { describeCluster, listShareOffsets } from '@ottla/client/admin'
 import { createBackup } from '../create.ts'
-import { BackupDirectory, type BackupDisk } from '../directory.ts'
+import type { BackupDisk } from '../destination.ts'
+import { BackupDirectory } from '../directory.ts'
 import { type Backup, damageOf, type GroupOffset, SCHEMAS_TOPIC, type TopicDefinition } from '../manifest.ts'
 import { offsetOf, persistently } from '../source.ts'
 import { checkFiles } from '../verification.ts'
@@ -147,8 +148,8 @@ export async function saveShareGroup(
   const content = { timeMs, clusterId, selection: { topic: names }, topics, groups, acls: [], quotas: [] }
   const directory = new BackupDirectory(context.directory.disk, groupPathOf(context, groupId))
   try {
-    await using _writing = await directory.beginWriting()
-    directory.publish({ id: directory.nextId(timeMs), ...content })
+    await using writing = await directory.beginWriting(timeMs)
+    await writing.publish({ id: writing.id, ...content })
     syncParents(directory.disk, directory.path)
   } catch (error) {
     withAdvice(error)
@@ -168,8 +169,14 @@ export function offsetLines(offsets: readonly OffsetRow[]): string[] {
   return offsets.map(({ topic, partition, offset }) => `${topic},${partition},${offset}`)
 }
 
+export function canSave({ directory, request }: BackupContext): boolean {
+  return (request.saveTo ?? directory.savedPath) !== null
+}
+
 function savedPathOf({ directory, request }: BackupContext): string {
-  return request.saveTo ?? join(directory.path, '.saved')
+  const path = request.saveTo ?? directory.savedPath
+  assert(path !== null, 'A plan that saves needs a directory')
+  return path
 }
 
 /** The directory and its parents may be new, and a power failure must not take their names. */

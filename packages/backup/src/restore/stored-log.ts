@@ -1,5 +1,4 @@
 /** Reads the records of one partition from the files of a backup. */
-import { join } from 'node:path'
 import { getOrInsert } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import {
@@ -14,8 +13,8 @@ import {
   readControlRecord,
   recordsOf,
 } from '@ottla/protocol/records'
-import type { BackupDirectory } from '../directory.ts'
-import { type Segment, segmentPath, type TopicBackup } from '../manifest.ts'
+import type { Destination } from '../destination.ts'
+import type { Segment, TopicBackup } from '../manifest.ts'
 import { batchesOf } from '../segment-reader.ts'
 
 /** Only the first `bytes` of the file belong to the log. */
@@ -44,13 +43,11 @@ export interface IdentifiedRecord extends Omit<LogRecord, 'headers'> {
 }
 
 /** Returns the logs of a topic's partitions in the backup `id`. */
-export function logsOf(directory: BackupDirectory, id: string, { name, partitions }: TopicBackup): StoredLog[] {
+export function logsOf(directory: Destination, id: string, { name, partitions }: TopicBackup): StoredLog[] {
   return partitions.map(({ startOffset, endOffset, segments }, partition) => ({
     startOffset,
     endOffset,
-    segments: segments.map((segment) => {
-      return { ...segment, path: join(directory.pathOf(id), segmentPath(`${name}-${partition}`, segment.baseOffset)) }
-    }),
+    segments: segments.map((segment) => ({ ...segment, path: directory.fileOf(id, `${name}-${partition}`, segment) })),
   }))
 }
 

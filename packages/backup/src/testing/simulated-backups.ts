@@ -5,7 +5,8 @@ import { type Random, seededRandom } from '@ottla/base'
 import { type BlockingDiskFile, MemoryDisk } from '@ottla/base/disk'
 import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { type CreateOptions, createBackup } from '../create.ts'
-import { BackupDirectory, type BackupDisk } from '../directory.ts'
+import type { BackupDisk } from '../destination.ts'
+import { BackupDirectory } from '../directory.ts'
 import { type Backup, partitionsOf } from '../manifest.ts'
 
 /** Delays an operation without a timer, so that a caller that does not await it gets ahead of it. */

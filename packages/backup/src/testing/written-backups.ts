@@ -1,6 +1,6 @@
 /** Writes backups without a cluster. */
 import { BatchBuilder } from '@ottla/protocol/records'
-import type { BackupDirectory } from '../directory.ts'
+import type { Destination } from '../destination.ts'
 import type { Backup, TopicBackup } from '../manifest.ts'
 import { PartitionCopy } from '../partition-copy.ts'
 
@@ -15,23 +15,22 @@ export function batchAt(
 
 /** `records` has the number of records of each topic, which has one partition. The first id is `1970-01-01T00-00-00Z`. */
 export async function writeBackup(
-  directory: BackupDirectory,
+  directory: Destination,
   {
     records = { a: 2, b: 1 },
     ...fields
   }: Partial<Backup> & { readonly records?: Readonly<Record<string, number>> } = {},
 ): Promise<Backup> {
-  await using _writing = await directory.beginWriting()
+  await using writing = await directory.beginWriting(0)
   const topics: TopicBackup[] = []
   for (const [name, endOffset] of Object.entries(records)) {
-    using copy = new PartitionCopy({ disk: directory.disk, path: directory.incompletePath, topic: name, partition: 0 })
+    using copy = new PartitionCopy({ sink: writing.sink, topic: name, partition: 0 })
     copy.begin({ startOffset: 0, endOffset }, { isCompacted: false })
     for (let offset = 0; offset < endOffset; offset++) await copy.take(batchAt(offset))
     const partitions = [await copy.finish()]
     topics.push({ name, topicId: name, replicationFactor: 1, settings: {}, inherited: {}, partitions })
   }
   const empty = { timeMs: 0, clusterId: 'cluster', selection: {}, groups: [], acls: [], quotas: [] }
-  const backup = { id: directory.nextId(0), topics, ...empty, ...fields }
-  directory.publish(backup)
-  return backup
+  const backup = { id: writing.id, topics, ...empty, ...fields }
+  return await writing.publish(backup)
 }

@@ -4,7 +4,7 @@ import { parseListenAddress, parsePair, parsePosition, UsageError } from '../arg
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
 import { countOf, Progress, table } from '../output/output.ts'
-import { directoryAt, printLines, topicTable, warn } from './backup.ts'
+import { openDestination, printLines, topicTable, warn } from './backup.ts'
 
 interface RestoreOptions extends BrokerOptions, Omit<RestoreRequest, 'untilMs' | 'settings' | 'listen' | 'advertise'> {
   readonly until?: string
@@ -16,8 +16,10 @@ interface RestoreOptions extends BrokerOptions, Omit<RestoreRequest, 'untilMs' |
 
 export async function restore(context: CommandContext, path: string, options: RestoreOptions): Promise<void> {
   const request = requestOf(options, context.clock.wallMs())
+  await using directory = await openDestination(context, path)
+  await directory.refresh({ withSegments: true })
   await using client = await context.openClient(options.bootstrap)
-  const restoring = { client, directory: directoryAt(path), request, signal: context.signal }
+  const restoring = { client, directory, request, signal: context.signal }
   const plan = await planRestore(restoring)
   await printPlan(context, plan, options)
   const { obstacles } = plan.findings

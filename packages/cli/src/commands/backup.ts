@@ -1,19 +1,26 @@
-/** Implements the `ottla backup` commands, except `restore`. packages/backup does the work. */
+/** Implements the `ottla backup` commands, except `restore` and `monitor`. packages/backup does the work. */
 import {
   type Backup,
+  BackupBucket,
   BackupDirectory,
   bytesOf,
   checkFiles,
   chooseBackup,
   createBackup,
+  type Destination,
   damageOf,
+  newestComplete,
   offsetCountOf,
   ServedBackup,
   Verifier,
 } from '@ottla/backup'
 import { aborted, printable, randomUuid, systemRandom } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
+import { systemTimers } from '@ottla/base/time'
+import { ConfigError, ObjectStoreProblem, parseObjectStore } from '@ottla/config'
+import { openConfiguredObjects } from '@ottla/config/object-store'
 import { withConsoleBroker } from '@ottla/server/console-broker'
+import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { bytesText, countOf, json, Progress, table } from '../output/output.ts'
@@ -31,14 +38,20 @@ interface CreateOptions extends BrokerOptions, Choice {
   readonly json?: boolean
 }
 
+interface ListOptions extends Choice {
+  readonly maxAge?: number
+  readonly json?: boolean
+}
+
 const DAMAGE_LINES_MAX = 20
 const PARTIAL_ADVICE =
   'The rest was backed up, but --keep does not count this backup. Repair the cause, or leave out these topics with --exclude: see docs/operate/backup.md#partial-backups'
 
 export async function create(context: CommandContext, path: string, options: CreateOptions): Promise<void> {
+  await using destination = await openDestination(context, path)
   await using client = await context.openClient(options.bootstrap)
   const progress = new Progress(context.streams, context.clock)
-  const { backup, newBytes, notes, removed } = await createBackup(client, directoryAt(path), {
+  const { backup, newBytes, notes, removed } = await createBackup(client, destination, {
     ...options,
     rateMax: options.rateLimit,
     signal: context.signal,
@@ -55,8 +68,9 @@ export async function create(context: CommandContext, path: string, options: Cre
   if (isPartial(backup)) throw new CommandError(`${damageText(backup)}\n${PARTIAL_ADVICE}`)
 }
 
-export async function list(context: CommandContext, path: string, options: Choice & { json?: boolean }): Promise<void> {
-  const directory = directoryAt(path)
+export async function list(context: CommandContext, path: string, options: ListOptions): Promise<void> {
+  await using directory = await openDestination(context, path)
+  await directory.refresh()
   if (options.backup !== undefined) {
     const backup = chooseBackup(directory, options)
     warnIfPartial(context, backup)
@@ -81,11 +95,23 @@ export async function list(context: CommandContext, path: string, options: Choic
     context,
     options.json === true ? json(summaries) : table(['BACKUP', 'TIME', 'TOPICS', 'GROUPS', 'SIZE', 'STATE'], rows),
   )
-  if (damaged.length > 0) throw new CommandError(damaged.join('\n'))
+  const late = options.maxAge === undefined ? [] : await ageProblems(directory, context.clock.wallMs(), options.maxAge)
+  if (damaged.length + late.length > 0) throw new CommandError([...damaged, ...late].join('\n'))
+}
+
+async function ageProblems(destination: Destination, nowMs: number, ageMsMax: number): Promise<string[]> {
+  const newest = await newestComplete(destination, nowMs)
+  if (newest === null) return [`${destination.path} has no complete backup up to the present time`]
+  const ageMs = nowMs - newest.timeMs
+  if (ageMs <= ageMsMax) return []
+  return [
+    `The newest complete backup, ${newest.id}, is ${(ageMs / 3_600_000).toFixed(1)} hours old, which exceeds --max-age`,
+  ]
 }
 
 export async function verify(context: CommandContext, path: string, options: Choice): Promise<void> {
-  const directory = directoryAt(path)
+  await using directory = await openDestination(context, path)
+  await directory.refresh({ withSegments: true })
   const ids = directory.ids().filter((id) => id === (options.backup ?? id))
   if (ids.length === 0)
     throw new NotFoundError(`${path} has no ${options.backup === undefined ? 'backups' : `backup ${options.backup}`}`)
@@ -98,6 +124,7 @@ export async function verify(context: CommandContext, path: string, options: Cho
     const found = backup instanceof Error ? [backup.message] : await verifier.problemsOf(backup)
     progress.clear()
     // `create --keep` may have removed the backup meanwhile.
+    if (found.length > 0) await directory.refresh()
     if (!directory.ids().includes(id)) continue
     const mark = backup instanceof Error || !isPartial(backup) ? '' : 'partial, and its files are '
     await print(context, `${id} is ${mark}${found.length === 0 ? 'intact' : 'damaged'}\n`)
@@ -111,10 +138,15 @@ export async function verify(context: CommandContext, path: string, options: Cho
 
 export async function serve(context: CommandContext, path: string, options: Choice & { port?: number }): Promise<void> {
   const { signal } = context
-  const directory = directoryAt(path)
+  await using directory = await openDestination(context, path)
+  await directory.refresh({ withSegments: true })
   const backup = chooseBackup(directory, { ...options, withSchemas: true })
   warnIfPartial(context, backup)
-  await using _reading = directory.beginReading(backup.id, randomUuid(systemRandom))
+  const scratch = await directory.scratchFor(backup)
+  if (scratch?.isAvailable === false) throw new CommandError(scratch.text)
+  if (scratch !== null) context.streams.writeError(`${scratch.text}\n`)
+  await using serving = directory.beginReading(backup.id, randomUuid(systemRandom))
+  await serving.download(backup)
   await checkFiles(directory, backup, { signal })
   await using served = await ServedBackup.open(directory, backup, { purpose: 'look', signal })
   const settings = { listeners: `PLAINTEXT://127.0.0.1:${options.port ?? 0}`, 'console.read.only': 'true' }
@@ -127,8 +159,20 @@ export async function serve(context: CommandContext, path: string, options: Choi
   })
 }
 
-export function directoryAt(path: string): BackupDirectory {
-  return new BackupDirectory(new NodeDisk(), path)
+/** Anything that looks like a URL is taken for one, so that a mistyped scheme does not become a local directory. */
+export async function openDestination({ signal }: CommandContext, text: string): Promise<Destination> {
+  const disk = new NodeDisk()
+  if (!/^\w{2,}:\//.test(text)) return new BackupDirectory(disk, text)
+  try {
+    const location = parseObjectStore(text)
+    if (location.type === 'directory') return new BackupDirectory(disk, location.path)
+    return new BackupBucket(text, { store: await openConfiguredObjects(text), disk, timers: systemTimers, signal })
+  } catch (error) {
+    if (error instanceof ObjectStoreProblem) throw new UsageError(`Invalid destination: ${error.message}`)
+    if (error instanceof ConfigError)
+      throw new UsageError(error.message.replaceAll('"object.store"', 'the destination'))
+    throw error
+  }
 }
 
 function isPartial(backup: Backup): boolean {

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path'
 import { LogWriter } from '@ottla/backup/log-writer'
+import { DiskSink } from '@ottla/backup/segment-sink'
 import type { Disk } from '@ottla/base/disk'
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
@@ -47,7 +48,7 @@ export async function exportTopics(context: CommandContext, names: string[], opt
   }
   for (const [i, topicPartition] of topicPartitions.entries()) {
     const position = new PartitionPosition({ ...topicPartition, offset: starts[i]!, untilOffset: ends[i]! })
-    await exportPartition(client, position, { disk, signal, directory: directoryOf(topicPartition) })
+    await exportPartition(client, position, { disk, signal, directory: options.to })
   }
   const grown = (await offsetsAt('end', 'read_uncommitted')).findIndex((end, i) => end !== ends[i])
   if (grown >= 0)
@@ -61,7 +62,7 @@ async function exportPartition(
   position: PartitionPosition,
   { disk, directory, signal }: { disk: Disk; directory: string; signal: AbortSignal },
 ): Promise<void> {
-  using log = new LogWriter(disk, directory, position.offset)
+  using log = new LogWriter(new DiskSink(disk, directory), `${position.topic}-${position.partition}`, position.offset)
   await using fetcher = new Fetcher(client, { isolation: 'read_uncommitted', showsControl: true })
   fetcher.add([position])
   for (;;) {

@@ -41,7 +41,7 @@ export function addRestore(command: Command, run: Runner): void {
     .option('--allow-partial', 'restore even if the backup lacks a part of what is restored')
     .option(
       '--save-to <directory>',
-      'where to save the records and offsets that are replaced (default: .saved among the backups)',
+      'where to save the records and offsets that are replaced (default: .saved in a directory of backups; a bucket has none)',
     )
     .option(
       '--listen <host:port>',

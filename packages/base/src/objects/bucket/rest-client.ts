@@ -5,6 +5,7 @@
 import { Agent, type IncomingHttpHeaders, type IncomingMessage, request as sendRequest } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { deferred } from '../../deferred.ts'
+import { mapUntilFailure } from '../../map-until-failure.ts'
 import { printable, shortened } from '../../printable.ts'
 import { systemRandom } from '../../random.ts'
 import { exponentialBackoffMs, retry } from '../../time/retry.ts'
@@ -20,7 +21,6 @@ import {
   type RequestFailure,
   requiredVersion,
 } from './bucket-api.ts'
-import { mapUntilFailure } from './map-until-failure.ts'
 
 const BACKOFF = { firstMs: 50, maxMs: 1_000 }
 /** Google allows one write a second to a key, so an earlier retry would be throttled again. */

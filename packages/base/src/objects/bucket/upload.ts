@@ -5,6 +5,8 @@
  * already complete. So each object has an ID in its metadata, which is checked after a failure to determine whether
  * this upload stored the object.
  */
+
+import { mapUntilFailure } from '../../map-until-failure.ts'
 import { randomUuid, systemRandom } from '../../random.ts'
 import { allocateForReads } from '../../read-memory.ts'
 import { systemClock } from '../../time/clock.ts'
@@ -20,7 +22,6 @@ import {
   type SentPart,
   type UploadRequest,
 } from './bucket-api.ts'
-import { mapUntilFailure } from './map-until-failure.ts'
 import { PART_BYTES, type PartBuffers } from './part-buffers.ts'
 
 const PARTS_AT_ONCE_MAX = 3

@@ -1,4 +1,4 @@
-/** Runs the requests of one call concurrently, such as the parts of an upload. */
+/** Runs steps concurrently that fail together, such as the parts of an upload. */
 import { setMaxListeners } from 'node:events'
 
 /**

@@ -1,0 +1,226 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { gzipSync } from 'node:zlib'
+import { os } from '@ottla/base'
+import { bytesSource, type ObjectFailure, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import { newestComplete } from '../destination.ts'
+import { bytesOf } from '../manifest.ts'
+import { overriding } from '../overriding.ts'
+import { copyLogs, HOUR_MS, MemoryBucket, segmentsOf, URL } from '../testing/memory-buckets.ts'
+import { SimulatedDisk } from '../testing/simulated-backups.ts'
+import { writeBackup } from '../testing/written-backups.ts'
+import { Verifier } from '../verification.ts'
+import { TOMBSTONE } from './objects.ts'
+
+const { signal } = new AbortController()
+const [FIRST, SECOND, THIRD] = [0, 1, 2].map((second) => `1970-01-01T00-00-0${second}Z`) as [string, string, string]
+const upTo = (endOffset: number, startOffset = 0) => ({ startOffset, endOffset })
+const failing = (failure: ObjectFailure) => () => Promise.reject(new ObjectStoreError(`It is ${failure}`, failure))
+const openWith = (bucket: MemoryBucket, overrides: Partial<ObjectStore>) =>
+  bucket.open({ store: overriding<ObjectStore>(bucket.store, overrides) })
+
+/** Makes a backup that shares nothing, and keeps only that one. */
+async function replaceAll(bucket: MemoryBucket, overrides: Partial<ObjectStore> = {}) {
+  return await (await copyLogs(openWith(bucket, overrides), upTo(1), { full: true })).prune(1)
+}
+
+test('a later run uploads only what is new, deletes nothing, and --keep leaves only what the backups need', async () => {
+  const bucket = new MemoryBucket()
+  for (const end of [2, 3]) await copyLogs(openWith(bucket, { delete: () => assert.fail() }), upTo(end))
+  const { prune } = await copyLogs(bucket.open(), upTo(4, 2))
+  assert.equal((await bucket.keys('segments/')).length, 6)
+  assert.deepEqual(await prune(1), { removed: [FIRST, SECOND], spared: [] })
+  const segments = [SECOND, THIRD].flatMap((id) => [`segments/${id}/0-a-0.log`, `segments/${id}/1-b-0.log`])
+  assert.deepEqual(await bucket.keys(), [...[FIRST, SECOND, THIRD].map((id) => `manifests/${id}`), ...segments])
+  assert.deepEqual((await replaceAll(bucket)).removed, [THIRD])
+  assert.ok(
+    !(await bucket.keys()).includes(`manifests/${THIRD}`),
+    'A run that has removed its marker needs no tombstone',
+  )
+  const reader = bucket.open()
+  await reader.refresh()
+  assert.deepEqual(reader.ids(), ['1970-01-01T00-00-03Z'])
+})
+
+test('a manifest that cannot be read protects everything', async () => {
+  for (const content of [
+    Buffer.alloc(0),
+    Buffer.alloc(TOMBSTONE.length),
+    gzipSync('{}'),
+    'denied',
+    'absent',
+  ] as const) {
+    const bucket = new MemoryBucket()
+    for (const end of [1, 2]) await copyLogs(bucket.open(), upTo(end))
+    const key = `manifests/${FIRST}`
+    if (typeof content !== 'string') await bucket.store.put(key, bytesSource(content))
+    const get: ObjectStore['get'] = (one, range) =>
+      one === key && typeof content === 'string' ? failing(content)() : bucket.store.get(one, range)
+    const before = await bucket.keys()
+    const { removed, spared } = await replaceAll(bucket, { get })
+    assert.deepEqual([removed, [...new Set(before).difference(new Set(await bucket.keys()))]], [[], []])
+    const reason =
+      { denied: 'It is denied', absent: `${URL}/${key} is missing` }[`${content}`] ?? `${URL}/${key} is damaged: [a-z]`
+    assert.match(`${spared}`, new RegExp(`^--keep has removed nothing, because ${reason}`))
+  }
+})
+
+test('a slow run protects everything while it uploads, and one that is idle for six hours can never publish', async () => {
+  const bucket = new MemoryBucket()
+  const { backup } = await copyLogs(bucket.open(), upTo(1))
+  await using slow = await bucket.open().beginWriting(0)
+  bucket.nowMs = 5 * HOUR_MS
+  await slow.sink.create('a-0', 0).finish()
+  await nextTurn()
+  bucket.nowMs = 11 * HOUR_MS - 1
+  assert.match(`${(await replaceAll(bucket)).spared}`, new RegExp(`may be in progress: ${SECOND}\\.`))
+  bucket.nowMs++
+  assert.deepEqual(await replaceAll(bucket), { removed: [FIRST, THIRD], spared: [] })
+  await assert.rejects(slow.publish({ ...backup, id: slow.id }), /Another run has ended the backup/)
+  assert.equal((await bucket.backups()).length, 1)
+})
+
+test('a run that fails delays no removal, and lists no backup', async () => {
+  const bucket = new MemoryBucket()
+  await copyLogs(bucket.open(), upTo(1))
+  const put: ObjectStore['put'] = (key, ...rest) =>
+    key.includes('b-0') ? failing('full')() : bucket.store.put(key, ...rest)
+  await assert.rejects(copyLogs(openWith(bucket, { put }), upTo(2)), { failure: 'full' })
+  assert.deepEqual(await replaceAll(bucket), { removed: [FIRST], spared: [] })
+  await bucket.store.put('segments/1970-01-01T00-00-03Z/0-a-0.log', bytesSource(Buffer.of(1)))
+  await assert.rejects(copyLogs(bucket.open(), upTo(2)), /0-a-0.log already exists/)
+  assert.equal((await bucket.backups()).length, 1)
+})
+
+test('--keep spares what newer backups do not replace, and reports a bucket that denies deletions', async () => {
+  const bucket = new MemoryBucket()
+  await writeBackup(bucket.open(), { clusterId: 'other' })
+  assert.match(`${(await replaceAll(bucket)).spared}`, new RegExp(`does not remove ${URL}/manifests/${FIRST}, because`))
+  const { removed, spared } = await replaceAll(bucket, { delete: failing('denied') })
+  assert.deepEqual([removed, spared.at(-1)], [[], '--keep could not finish: It is denied'])
+  const remove: ObjectStore['delete'] = (keys) =>
+    keys[0]!.startsWith('runs/') ? failing('denied')() : bucket.store.delete(keys)
+  assert.deepEqual((await replaceAll(bucket, { delete: remove })).removed, [SECOND, THIRD])
+  await assert.rejects(replaceAll(bucket, { delete: () => assert.fail('A bug') }), /A bug/)
+})
+
+test('a store that ignores conditions or the order of keys is rejected, and an outage fails a listing', async () => {
+  const bucket = new MemoryBucket()
+  const { store } = bucket
+  for (const end of [1, 2]) await copyLogs(bucket.open(), upTo(end))
+  await assert.rejects(replaceAll(bucket, { put: (key, source) => store.put(key, source) }), /ignores the condition/)
+  const put: ObjectStore['put'] = (...values) => store.put(...values).catch(failing('denied'))
+  await copyLogs(openWith(bucket, { put }), upTo(3), { nowMs: HOUR_MS })
+  await assert.rejects(openWith(bucket, { list: (prefix) => store.list(prefix) }).refresh(), /in key order/)
+  for (const method of ['list', 'get'])
+    await assert.rejects(openWith(bucket, { [method]: failing('unavailable') }).refresh(), { failure: 'unavailable' })
+})
+
+test('a missing or changed object is named, and an outage is no damage', async () => {
+  const bucket = new MemoryBucket()
+  const backup = await writeBackup(bucket.open(), { records: { a: 1, b: 1, c: 1, d: 1, ['e'.repeat(249)]: 1 } })
+  const [a, b, c, d] = segmentsOf(backup).map(({ key }) => key!) as [string, string, string, string]
+  await bucket.store.delete([a])
+  await bucket.store.put(b, bytesSource(Buffer.alloc(3)))
+  await bucket.store.put(c, bytesSource(Buffer.alloc(70)))
+  let get = bucket.store.get.bind(bucket.store)
+  const reader = openWith(bucket, { get: (key, range) => get(key, range) })
+  await reader.refresh({ withSegments: true })
+  await bucket.store.delete([d])
+  assert.deepEqual(await new Verifier(reader, { signal }).problemsOf(backup), [
+    `${URL}/${a} is missing`,
+    `${URL}/${b} is damaged: it has 3 bytes instead of 70`,
+    `${URL}/${c} is damaged: its checksum is wrong`,
+    `${URL}/${d} is missing`,
+  ])
+  get = failing('unavailable')
+  await assert.rejects(new Verifier(reader, { signal }).problemsOf(backup), { failure: 'unavailable' })
+})
+
+test('a segment has the time of its object, and small segments are merged', async () => {
+  const bucket = new MemoryBucket()
+  for (let end = 1; end <= 17; end++) {
+    bucket.nowMs = end
+    await copyLogs(bucket.open(), upTo(end))
+  }
+  const timesOf = (backup: Parameters<typeof segmentsOf>[0]) => segmentsOf(backup).map(({ modifiedMs }) => modifiedMs)
+  const backups = await bucket.backups()
+  assert.deepEqual(
+    [timesOf(backups[1]!), timesOf(backups[16]!)],
+    [
+      [1, 2, 1, 2],
+      [17, 17, 17, 17],
+    ],
+  )
+  const reader = bucket.open()
+  await reader.refresh({ withSegments: true })
+  assert.deepEqual(await new Verifier(reader, { signal }).problemsOf(backups[16]!), [])
+})
+
+test('uploads overlap, up to a number and a size', async () => {
+  for (const [bytes, expected] of [
+    [1, 16],
+    [16 * 1024 * 1024, 2],
+  ] as const) {
+    const bucket = new MemoryBucket()
+    const held = Promise.withResolvers<string>()
+    let count = 0
+    const put: ObjectStore['put'] = (key, ...rest) =>
+      key.startsWith('segments/') && ++count > 0 ? held.promise : bucket.store.put(key, ...rest)
+    await using writing = await openWith(bucket, { put }).beginWriting(0)
+    const finishing = Array.from({ length: expected + 1 }, () => {
+      const segment = writing.sink.create('a-0', 0)
+      segment.write(Buffer.alloc(bytes), 0)
+      return segment.finish()
+    })
+    await nextTurn()
+    assert.equal(count, expected)
+    held.resolve('1')
+    await Promise.all(finishing)
+    assert.equal(count, expected + 1)
+  }
+})
+
+test('the age is that of the newest backup that is complete, readable and not from the future', async () => {
+  const bucket = new MemoryBucket()
+  const read: string[] = []
+  const reader = openWith(bucket, { get: (key, range) => bucket.store.get(read[read.push(key) - 1]!, range) })
+  assert.equal(await newestComplete(reader, 0), null)
+  for (const fields of [{}, { timeMs: 600_000 }, { groupDamage: ['Lost'] }, { timeMs: 600_001 }, {}])
+    await writeBackup(bucket.open(), fields)
+  await bucket.store.put('manifests/1970-01-01T00-00-04Z', bytesSource(Buffer.of(1)))
+  for (const _ of [1, 2]) assert.equal((await newestComplete(reader, 0))?.id, SECOND)
+  assert.equal(read.length, 4, 'Each manifest is read once, and no older one')
+})
+
+test('a download states and checks its space, outlasts the backup, and replaces that of a killed command', async () => {
+  const bucket = new MemoryBucket()
+  const { backup } = await copyLogs(bucket.open(), upTo(2))
+  const disk = new SimulatedDisk()
+  const namesOf = () => disk.list(os.tmpdir()).map(({ name }) => name.slice(0, 21))
+  for (const name of ['foreign', 'ottla-download-killed', 'ottla-download-new'])
+    disk.makeDirectory(`${os.tmpdir()}/${name}`)
+  for (const name of ['foreign', 'ottla-download-killed']) disk.replaceFile(`${os.tmpdir()}/${name}/.lock`, Buffer.of())
+  const reader = bucket.open({ disk })
+  await reader.refresh({ withSegments: true })
+  const scratchWith = (usableBytes: number) => {
+    disk.space = () => ({ totalBytes: usableBytes, usableBytes })
+    return reader.scratchFor(backup)
+  }
+  assert.match(JSON.stringify(await scratchWith(33_050)), /needs 3\d.* which has .*TMPDIR.*"isAvailable":false/)
+  const serving = reader.beginReading(FIRST, 'one')
+  disk.replaceFile(`${os.tmpdir()}/${disk.list(os.tmpdir())[1]!.name}/.lock`, Buffer.of())
+  assert.throws(() => reader.beginReading(FIRST, 'one'), /already running/)
+  await reader.beginReading(FIRST, 'two')[Symbol.asyncDispose]()
+  let bytes = 0
+  await serving.download(backup, (done) => {
+    bytes = done
+  })
+  assert.deepEqual([(await scratchWith(33_051))!.isAvailable, bytes], [true, bytesOf(backup.topics)])
+  await replaceAll(bucket)
+  await reader.refresh({ withSegments: true })
+  assert.deepEqual(await new Verifier(reader, { signal }).problemsOf(backup), [])
+  await serving[Symbol.asyncDispose]()
+  assert.deepEqual([namesOf(), disk.openFiles], [['foreign', 'ottla-download-new'], 0])
+})
