@@ -147,6 +147,32 @@ checkJob:
   affinity: {}
   resources: {}
 
+# A CronJob that backs up the cluster, and with monitoring.enabled a Deployment that reports the age of the newest backup.
+# See docs/operate/backup.md#on-kubernetes.
+backup:
+  # The URL of a bucket, such as s3://my-backups/prod?region=eu-west-1. Empty means no backups.
+  destination: ''
+  # In UTC.
+  schedule: 0 2 * * *
+  # Removes the backups before this many complete ones. 0 removes none, and needs no permission to delete.
+  keep: 0
+  # The age at which the alert fires: the interval of the schedule, plus the duration of a run.
+  maxAge: 26h
+  # More options of `ottla backup create`, such as [--rate-limit, 50MB].
+  extraArgs: []
+  # The remaining values apply to the pods of both. The brokers' identity is not used, so that it needs no access to the backups.
+  serviceAccountName: ''
+  # The name of a Secret whose keys become variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecret: ''
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podLabels: {}
+  podAnnotations: {}
+  affinity: {}
+  # Empty means 100m of CPU, and from 128Mi to 1Gi of memory.
+  resources: {}
+
 # Whether two broker pods, or two etcd members, must not share a node. Turn it off only for trials; to use more cores, see brokersPerPod.
 onePerNode: true
 # These apply to every pod.

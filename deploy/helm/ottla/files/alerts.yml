@@ -374,3 +374,19 @@ groups:
           summary: The mirror topic {{ $labels.topic }} lags by {{ $value | humanizeDuration }}
           action: Check the network connection to the source cluster, and whether a broker in this cluster is overloaded.
           runbook: docs/operate/migration.md
+      - alert: OttlaBackupMissing
+        expr: time() - ottla_backup_newest_timestamp_seconds > ottla_backup_age_max_seconds
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.destination }} has no recent complete backup, or cannot be read"
+          action: Read the log of the job that runs "ottla backup create", and that of "ottla backup monitor".
+          runbook: docs/operate/backup.md#notice-a-missing-backup
+      - alert: OttlaBackupMonitorDown
+        expr: up{job="ottla-backup"} == 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: The monitor of the backups on {{ $labels.instance }} is unreachable, so a missing backup would go unnoticed
+          action: Check the log of "ottla backup monitor", and restart it.
+          runbook: docs/operate/backup.md#notice-a-missing-backup
