@@ -341,6 +341,15 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'backup-bucket',
+    path: 'chaos/backup/bucket-run.ts',
+    usage: '[PART…]',
+    summary:
+      'Backs up into MinIO and the emulators of Azure and Google, with faults, and restores after the loss of the site',
+    needs: ['minio', 'mc', 'fake-gcs-server', 'prometheus', 'etcd', 'openssl', 'python3'],
+    least: '20 orders and jobs before a backup, 20 kills, and each injected fault',
+  },
+  {
     name: 'links',
     path: 'compat/links/run.ts',
     usage: '[SECONDS] [ottla] [kills]',

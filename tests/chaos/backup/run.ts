@@ -7,20 +7,17 @@ import { Producer } from '@ottla/client/producer'
 import { ApacheKafka, kafkaObstacle } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { assertAtLeast } from '../../support/least-work.ts'
-import { OTTLA, PYTHON, succeed } from '../../support/processes.ts'
+import { OTTLA, succeed } from '../../support/processes.ts'
 import { runParts, SkipError } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { emergencies, killedReplacement } from './emergencies.ts'
 import { killedCreate, killedRestore, otherFaults } from './faults.ts'
+import { measure } from './measure.ts'
 import { underLoad } from './under-load.ts'
 
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const PARTITIONS = 6
 const MB = 1_000_000
-/** Runs a command, and prints its peak memory and its I/O counters, which a parent inherits when it has waited. */
-const MEASURE = `import resource, subprocess, sys
-subprocess.run(sys.argv[1:], check=True)
-print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss, open('/proc/self/io').read(), file=sys.stderr)`
 
 async function fromKafka(): Promise<string> {
   const obstacle = kafkaObstacle()
@@ -89,13 +86,6 @@ async function cost(): Promise<string> {
       await Promise.all(
         Array.from({ length: 1000 }, (_, index) => producer.send('orders', { partition: index % PARTITIONS, value })),
       )
-  }
-  const measure = async (command: readonly string[]) => {
-    const startMs = performance.now()
-    const { output, errors } = await succeed(PYTHON, ['-c', MEASURE, ...command], { timeoutMs: 300_000 })
-    const seconds = (performance.now() - startMs) / 1000
-    const [, peakKb, readBytes] = /(\d+) rchar: (\d+)/.exec(errors)!.map(Number)
-    return { seconds, peakMb: Math.round(peakKb! / 1000), readBytes: readBytes!, output: output.toString() }
   }
   const backUp = (name: string) =>
     measure([OTTLA, 'backup', 'create', directory.of(name), '--json', '-b', broker.bootstrap])

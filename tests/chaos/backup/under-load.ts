@@ -172,8 +172,8 @@ async function accessOf(site: Site) {
   return [new Set(await listAcls(client)), await listQuotas(client)]
 }
 
-export async function underLoad(): Promise<string> {
-  await using site = await Site.start()
+/** Starts the applications. Those of the orders can be stopped before the others. */
+async function startLoad(site: Site) {
   await site.allowBackups()
   for (const topic of ['orders', 'bills', 'clicks', 'counts', 'sent'])
     await site.ottla('admin', `topic create ${topic} --partitions 3 --replication-factor 3`)
@@ -182,23 +182,53 @@ export async function underLoad(): Promise<string> {
     'topic create state -s cleanup.policy=compact -s segment.ms=300 -s min.cleanable.dirty.ratio=0.01',
   )
   await site.ottla('admin', 'quota set --user shop --produce 10MB')
-  const path = site.directory.of('backups')
   const ledger: Ledger = { places: [], jobs: [], clicks: [], state: new Map() }
+  await using stack = new AsyncDisposableStack()
+  const kafka = stack.use(site.kafka())
+  stack.use(produceOthers(kafka, ledger))
+  stack.use(await startWorkers(site))
+  const orders = stack.use(new AsyncDisposableStack())
+  orders.use(await produceOrders(kafka, ledger))
+  orders.use(await startBilling(site, 'beginning'))
+  const hasCommitted = async () => (await groupPositions(await kafka.client(), 'billing', {})).length === 3
+  await waitUntil('the first commits', hasCommitted, { intervalMs: 500 })
+  return Object.assign(stack.move(), { ledger, orders })
+}
+
+/** Backs up into a bucket, and then removes all brokers, and the directory in which the commands have run. */
+export async function lostSite(url: string, { runs, keep }: { runs: number; keep: number }): Promise<string> {
+  const { before, original, access } = await (async () => {
+    await using site = await Site.start()
+    await using load = await startLoad(site)
+    let acknowledged = load.ledger
+    for (let count = 0; count < runs; count++) {
+      acknowledged = structuredClone(load.ledger)
+      assert.doesNotMatch(await site.ottla('backup', `backup create ${url} --keep ${keep}`), /Warning/)
+    }
+    await load.disposeAsync()
+    return { before: acknowledged, original: await read(site, 'orders'), access: await accessOf(site) }
+  })()
+  assertAtLeast(20, { orders: before.places.length, jobs: before.jobs.length })
+  await using empty = await Site.start()
+  assert.equal((await empty.ottla('admin', `backup verify ${url}`)).match(/ is intact\n/g)?.length, keep)
+  await empty.ottla('admin', `backup restore ${url} --execute`)
+  assert.deepEqual(await accessOf(empty), access)
+  const count = await checkOrders(empty, before, original)
+  await checkOthers(empty, before)
+  return `After ${runs} runs, ${count} orders were restored; ${before.places.length} orders and ${before.jobs.length} jobs were acknowledged before the last one`
+}
+
+export async function underLoad(): Promise<string> {
+  await using site = await Site.start()
+  await using load = await startLoad(site)
+  const { ledger, orders } = load
+  const path = site.directory.of('backups')
   const backUp = async () => {
     await systemTimers.sleep(BETWEEN_BACKUPS_MS)
     const before = structuredClone(ledger)
     const output = await site.ottla('backup', `backup create ${path} --rate-limit 200KB`)
     return { before, output, id: /the backup (\S+):/.exec(output)![1] }
   }
-  await using kafka = site.kafka()
-  await using others = new AsyncDisposableStack()
-  await using orders = new AsyncDisposableStack()
-  others.use(produceOthers(kafka, ledger))
-  others.use(await startWorkers(site))
-  orders.use(await produceOrders(kafka, ledger))
-  orders.use(await startBilling(site, 'beginning'))
-  const hasCommitted = async () => (await groupPositions(await kafka.client(), 'billing', {})).length === 3
-  await waitUntil('the first commits', hasCommitted, { intervalMs: 500 })
   await backUp()
   await backUp()
   const third = await backUp()
@@ -210,7 +240,7 @@ export async function underLoad(): Promise<string> {
   assert.match((await backUp()).output, /^Deleted since the backup \S+: orders$/m)
   await site.ottla('admin', `backup restore ${path} --topic orders --backup ${third.id} --execute`)
   const count = await checkOrders(site, third.before, original)
-  await others.disposeAsync()
+  await load.disposeAsync()
   await site.ottla('backup', `backup verify ${path}`)
   assert.equal((await run('grep', ['-r', passwordOf('backup'), path])).exitCode, 1)
 

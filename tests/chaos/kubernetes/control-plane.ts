@@ -13,7 +13,7 @@ import { LoggedProcess } from './logged-process.ts'
 export const ZONES = ['a', 'b', 'c']
 const VOLUMES = 36
 const CONTROLLERS =
-  'statefulset,job,serviceaccount,garbagecollector,root-ca-cert-publisher,disruption,persistentvolume-binder'
+  'statefulset,deployment,replicaset,cronjob,job,serviceaccount,garbagecollector,root-ca-cert-publisher,disruption,persistentvolume-binder'
 const TIMEOUT_MS = 600_000
 
 export class ControlPlane implements AsyncDisposable {

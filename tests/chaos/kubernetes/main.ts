@@ -7,6 +7,7 @@ import { endProcess } from '@ottla/base/process'
 import { BUILT_OTTLA } from '../../support/processes.ts'
 import { runParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { backups } from './backups.ts'
 import { rollingUpgrade } from './rolling-upgrade.ts'
 import { severalPerPod } from './several-per-pod.ts'
 import { TestCluster } from './test-cluster.ts'
@@ -20,6 +21,7 @@ const PARTS = {
   'without-tls': withoutTls,
   'existing-secrets': existingSecrets,
   'several-per-pod': severalPerPod,
+  backups,
   'plain-manifests': plainManifests,
   'rolling-upgrade': rollingUpgrade,
 }

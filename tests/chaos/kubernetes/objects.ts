@@ -19,8 +19,9 @@ export interface Container {
   readonly name: string
   readonly command?: readonly string[]
   readonly env?: readonly { name: string; value?: string; valueFrom?: { fieldRef: { fieldPath: string } } }[]
+  readonly envFrom?: readonly { secretRef: { name: string } }[]
   readonly ports?: readonly { name: string; containerPort: number }[]
-  readonly volumeMounts: readonly { name: string; mountPath: string }[]
+  readonly volumeMounts?: readonly { name: string; mountPath: string }[]
   readonly startupProbe?: Probe
   readonly readinessProbe?: Probe
   readonly livenessProbe?: Probe
@@ -54,7 +55,7 @@ export interface Pod {
     readonly securityContext: { readonly runAsUser: number }
     readonly initContainers?: readonly Container[]
     readonly containers: readonly [Container, ...Container[]]
-    readonly volumes: readonly Volume[]
+    readonly volumes?: readonly Volume[]
   }
 }
 

@@ -11,6 +11,8 @@ import type { FileSource, Files, Pod } from './objects.ts'
 
 export class PodFiles {
   readonly root: string
+  /** The entries of the Secrets that the containers name in `envFrom`. */
+  readonly variables: Record<string, string> = {}
   readonly #pod: Pod
   readonly #plane: ControlPlane
 
@@ -28,9 +30,12 @@ export class PodFiles {
 
   /** A claim's directory outlives the pod. All other volumes start afresh. */
   async write(): Promise<void> {
-    const { volumes, containers, initContainers = [], securityContext } = this.#pod.spec
-    const mounts = [...initContainers, ...containers].flatMap(({ volumeMounts }) => volumeMounts)
+    const { volumes = [], containers, initContainers = [], securityContext } = this.#pod.spec
+    const mounts = [...initContainers, ...containers].flatMap(({ volumeMounts = [] }) => volumeMounts)
     rmSync(this.root, { recursive: true, force: true })
+    mkdirSync(this.root, { recursive: true })
+    for (const { secretRef } of containers.flatMap(({ envFrom = [] }) => envFrom))
+      Object.assign(this.variables, Object.fromEntries(await this.#contents({ secret: secretRef })))
     for (const volume of volumes) {
       const claim = volume.persistentVolumeClaim?.claimName
       const place = claim === undefined ? `${this.root}/volumes/${volume.name}` : `${dirname(this.root)}/${claim}`

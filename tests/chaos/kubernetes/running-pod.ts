@@ -61,6 +61,7 @@ export class RunningPod {
       PATH: `${directory}/bin:/usr/bin:/bin`,
       KUBERNETES_SERVICE_HOST: plane.host,
       KUBERNETES_SERVICE_PORT: String(plane.port),
+      ...this.#files.variables,
     }
     const expand = (text: string) => expanded(this.#files.relocate(text), env)
     const fields: Record<string, unknown> = {

@@ -65,7 +65,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** The pods of one component that are running or starting. */
-  pods(component: 'broker' | 'etcd'): RunningPod[] {
+  pods(component: string): RunningPod[] {
     const all = [...this.#pods.values()].toSorted((a, b) => a.path.localeCompare(b.path))
     return all.filter(({ pod }) => pod.metadata.labels['app.kubernetes.io/component'] === component)
   }

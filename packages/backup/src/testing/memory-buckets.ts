@@ -1,6 +1,6 @@
 /** A bucket in memory with a clock of its own, and runs that back up growing logs into it without a cluster. */
 import { gunzipSync } from 'node:zlib'
-import type { ObjectStore } from '@ottla/base/objects'
+import { bytesSource, type ObjectStore } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { BackupBucket } from '../bucket/bucket.ts'
@@ -38,6 +38,13 @@ export class MemoryBucket {
     const contents = await Array.fromAsync(keys, (key) => this.get(key))
     return contents.filter((content) => !content.equals(TOMBSTONE)).map((one) => decodeManifest(gunzipSync(one)))
   }
+}
+
+/** Does what `--keep` does six hours after a run was killed. */
+export async function tombstoneUnfinishedRuns(store: ObjectStore): Promise<void> {
+  const manifests = (await store.list('manifests/')).map(({ key }) => key)
+  for (const key of (await store.list('runs/')).map((run) => run.key.replace('runs', 'manifests')))
+    if (!manifests.includes(key)) await store.put(key, bytesSource(TOMBSTONE), { onlyIfAbsent: true })
 }
 
 export function segmentsOf({ topics }: Backup): Segment[] {
