@@ -45,6 +45,22 @@ test('finds the product lines that a range has written, at their places in the w
   assert.deepEqual(await linesOf('HEAD~2', 'packages/a/src/log'), { [LOG]: [0, 2, 4] })
   assert.deepEqual(await linesOf('HEAD'), { [LOG]: [4] })
   await assert.rejects(linesOf('mistyped'), /bad revision/)
+
+  // The file and a test that changed with it move twice, to different folders.
+  await git('checkout', '--', LOG)
+  for (const [from, to] of [
+    ['log', 'x'],
+    ['x', 'y'],
+  ]) {
+    mkdirSync(join(root, `packages/a/src/${to}/tests`), { recursive: true })
+    await git('mv', `packages/a/src/${from}/log.ts`, `packages/a/src/${to}/`)
+    await git('mv', `packages/a/src/${from}/${from === 'x' ? 'tests/' : ''}log.test.ts`, `packages/a/src/${to}/tests/`)
+    await commit()
+  }
+  const tests = ['packages/a/src/y/tests/log.test.ts']
+  assert.deepEqual(await changedFiles('HEAD~4..HEAD~3', { root, paths: [], testFiles: tests }), [
+    { path: 'packages/a/src/y/log.ts', lines: new Set([2]), tests },
+  ])
 })
 
 test('the nearest tests are a file’s own, those of its folder, and those of its package that changed with it', () => {
@@ -59,4 +75,6 @@ test('the nearest tests are a file’s own, those of its folder, and those of it
     nearestTests(LOG, { testFiles: testFiles.map(pathOf), commits }),
     ['a/src/log/log', 'a/src/log/b', 'a/src/log/a', 'a/src/near', 'a/src/far'].map(pathOf),
   )
+  const endToEnd = ['tests/e2e/a/log.test.ts', 'tests/e2e/b/log.test.ts']
+  assert.deepEqual(nearestTests(LOG, { testFiles: endToEnd, commits: [[LOG, ...endToEnd]] }), [endToEnd[0]])
 })

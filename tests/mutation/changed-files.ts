@@ -34,8 +34,8 @@ export async function changedFiles(range: string, { root, paths, testFiles }: Ch
   const log = await git('log', '--format=%x00%H', '--name-only', `${from}..${to ?? ''}`, '--')
   const uncommitted = to === undefined ? `\0${UNCOMMITTED}\n${await git('diff', '--name-only', 'HEAD')}` : ''
   const entries = (log + uncommitted).split('\0').map((entry) => entry.split('\n').filter(Boolean))
-  const commits = new Map(entries.map(([commit, ...files]) => [commit, files]))
-  // A file that was renamed after the range is in none of its commits, so blame decides.
+  const currentPath = currentPaths(await git('log', '--format=', '--name-status', '--diff-filter=R', `${from}..`, '--'))
+  const commits = new Map(entries.map(([commit, ...files]) => [commit, files.map(currentPath)]))
   const candidates = (await git('diff', '--name-only', '--diff-filter=d', from, '--', ...paths)).split('\n')
   const files = await Array.fromAsync(candidates.filter(isProductCode), async (path) => {
     const blamed = (await git('blame', '--porcelain', `^${from}`, '--', path)).matchAll(/^([\da-f]{40}) \d+ (\d+)/gm)
@@ -45,9 +45,16 @@ export async function changedFiles(range: string, { root, paths, testFiles }: Ch
   return files.filter(({ lines }) => lines.size > 0)
 }
 
+/** Returns a function that follows the renames of a log, whose newest commit is first. */
+function currentPaths(log: string): (path: string) => string {
+  const renamed = new Map<string, string>()
+  for (const [, old, next] of log.matchAll(/^R\d+\t(.+)\t(.+)$/gm)) renamed.set(old!, renamed.get(next!) ?? next!)
+  return (path) => renamed.get(path) ?? path
+}
+
 /**
  * Returns the file's own tests, those of its folder, and those of its package that were changed together with it. A
- * shared commit counts less the more files it has.
+ * shared commit counts less the more files it has. The tests in `tests/e2e/PACKAGE` belong to the package.
  */
 export function nearestTests(
   path: string,
@@ -58,8 +65,9 @@ export function nearestTests(
     test.startsWith(path.replace(/ts$/, ''))
       ? Number.MAX_VALUE
       : shared.reduce((sum, files) => sum + (files.includes(test) ? 1 / files.length : 0), 0)
+  const name = path.split('/')[1]
   const ranked = testFiles
-    .filter((test) => test.startsWith(`${path.split('/src/')[0]}/`))
+    .filter((test) => test.startsWith(`packages/${name}/`) || test.startsWith(`tests/e2e/${name}/`))
     .toSorted((a, b) => affinityOf(b) - affinityOf(a))
   const isBeside = (test: string): boolean => posix.dirname(test) === posix.dirname(path)
   const others = ranked.filter((test) => !isBeside(test) && affinityOf(test) > 0)

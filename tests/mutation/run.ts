@@ -43,8 +43,9 @@ function positive(name: 'minutes' | 'sample' | 'jobs'): number {
   )
 }
 
-function isUnitTest(file: string): boolean {
-  return TIERS.unit.includes(entriesOf(file)[0]!)
+/** The end-to-end tests of the command line run it in their own process too, where a mutant can be switched on. */
+function runsInProcess(file: string): boolean {
+  return TIERS.unit.includes(entriesOf(file)[0]!) || file.startsWith('tests/e2e/cli/')
 }
 
 function sourcesAt(wanted: string): string[] {
@@ -65,7 +66,7 @@ function tryAll({ mutants, sources }: Planted, nearest: ReadonlyMap<string, read
   return tryMutants(mutants, {
     root: REPOSITORY,
     sources,
-    isHermetic: [...new Set([...tests.values()].flat())].every(isUnitTest),
+    isHermetic: [...new Set([...tests.values()].flat())].every(runsInProcess),
     testsOf: (path) => tests.get(path)!,
     jobs: positive('jobs'),
     signal: stop.signal,
@@ -92,7 +93,7 @@ async function mutateChange(range: string): Promise<void> {
   const seed = values.seed ?? `${head.output}`.trim()
   const missing = paths.find((path) => !existsSync(join(REPOSITORY, path)))
   if (missing !== undefined) throw new Error(`Cannot mutate "${missing}": it is neither a file nor a folder`)
-  const changed = await changedFiles(range, { root: REPOSITORY, paths, testFiles: testFiles().filter(isUnitTest) })
+  const changed = await changedFiles(range, { root: REPOSITORY, paths, testFiles: testFiles().filter(runsInProcess) })
   const files = new Map(changed.map((file) => [file.path, file]))
   const { mutants, sources } = await plant([...files.keys()], REPOSITORY)
   const all = mutants.filter(({ fileName, location }) => files.get(fileName)!.lines.has(location.start.line))
@@ -117,13 +118,13 @@ async function mutateChange(range: string): Promise<void> {
 }
 
 async function mutateFiles(files: readonly string[]): Promise<void> {
-  const unitTests = testFiles().filter(isUnitTest)
+  const usable = testFiles().filter(runsInProcess)
   const reports: FileReport[] = []
   let tried = 0
   console.log(HEADING)
   // One run for each folder keeps the heap of the test processes small.
   for (const group of Map.groupBy(files, dirname).values()) {
-    const tests = new Map(group.map((path) => [path, nearestTests(path, { testFiles: unitTests, commits: [] })]))
+    const tests = new Map(group.map((path) => [path, nearestTests(path, { testFiles: usable, commits: [] })]))
     const trials = await tryAll(await plant(group, REPOSITORY), tests)
     stop.signal.throwIfAborted()
     tried += trials.length
