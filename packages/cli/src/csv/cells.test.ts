@@ -167,3 +167,59 @@ test("a BLOB of MySQL's export is rejected if --encoding has converted it", () =
   )
   assertCases([[bytes, 'é', '"é"']], { ...options, encoding: 'UTF-8' })
 })
+
+/** Returns the kinds of warnings that a text cell gets. */
+function warningsOf(written: string, options: CellOptions = {}, type: Column['type'] = { kind: 'text' }): string {
+  const kinds: string[] = []
+  const reader = new CellReader(options, (kind, text) => {
+    assert.match(text, kind === 'backslashes' ? /^Line 2: the backslashes in column "a"/ : /around the text in column/)
+    kinds.push(kind)
+  })
+  const quoted = written.startsWith('Q') ? [true] : undefined
+  const row = { cells: [written.replace(/^Q/, '')], quoted, line: 2, nextLine: 3 }
+  reader.readerOf({ index: 0, name: 'a', type, scope: 0 }, { parse: verbatim })(row)
+  return kinds.join()
+}
+
+test('text that may have been meant otherwise is kept, with a warning', () => {
+  const [escapes, marker] = [{ backslashEscapes: true }, { nullMarker: ['\\N'] }]
+  for (const [cell, options, expected] of [
+    ['a b', {}, ''],
+    [' a', {}, 'spaces'],
+    ['a ', {}, 'spaces'],
+    ['\u00a0a', {}, 'spaces'],
+    ['a\u00a0', {}, 'spaces'],
+    [' a ', { trim: true }, ''],
+    [' a ', escapes, ''],
+    ['"a\nb"', escapes, 'quotes'],
+    ['Q"ab"', escapes, ''],
+    ['x"ab"', escapes, ''],
+    ['"ab"x', escapes, ''],
+    ['"ab"', { ...escapes, quotes: 'none' }, ''],
+    ['"ab"', {}, ''],
+    ['\\N', {}, 'backslashes'],
+    ['a\\"b', {}, 'backslashes'],
+    ['a[\\"b', {}, 'backslashes'],
+    ['a\\"b', { quotes: 'doubled' }, ''],
+    ['{"a":"\\""}', {}, ''],
+    ['C:\\dir', {}, ''],
+    ['a\\tb', marker, 'backslashes'],
+    ['é', marker, ''],
+    ['a\\tb', { ...marker, nulls: 'unquoted' }, 'backslashes'],
+    ['Q\\N', { ...marker, nulls: 'unquoted' }, ''],
+  ] as const)
+    assert.equal(warningsOf(cell, options), expected, `${cell} ${JSON.stringify(options)}`)
+  assert.equal(warningsOf('\\x41', marker, { kind: 'text', isBytes: true }), '')
+})
+
+test('bytes that are no UTF-8 fit only a field of bytes', () => {
+  const row = { cells: ['ff'], binary: new Map([[0, Buffer.of(0xff)]]), line: 2, nextLine: 3 }
+  const read = (type: Column['type']) =>
+    new CellReader({}, assert.fail).readerOf({ index: 0, name: 'a', type, scope: 0 }, { parse: verbatim })(row)
+  assert.deepEqual(read({ kind: 'text', isBytes: true }), Buffer.of(0xff))
+  assert.throws(() => read({ kind: 'text' }), /Line 2: "ff" in column "a" .*UTF-8/)
+})
+
+test('an unknown time zone is a usage error', () => {
+  assert.throws(() => new CellReader({ timeZone: 'Mars/Base' }, assert.fail), { name: 'UsageError' })
+})
