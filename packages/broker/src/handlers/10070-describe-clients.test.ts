@@ -91,3 +91,8 @@ test('pages have each entry once, and report an eviction and an unregistered bro
   const { nextCursor, evictedAgeMs, removedBrokerId, removedAgeMs } = second
   assert.deepEqual([nextCursor, evictedAgeMs, removedBrokerId, removedAgeMs], [-1, 50, 2, 20])
 })
+
+test('a request that fails gets the error, and no entries', () => {
+  const { failedReply } = describeClients({} as never)
+  assert.deepEqual(failedReply({ topic: null, cursor: 0 }, { code: 7 } as never), { errorCode: 7 })
+})

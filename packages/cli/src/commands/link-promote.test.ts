@@ -67,3 +67,40 @@ test(
     }
   }),
 )
+
+test(
+  'a promotion says once what it waits for, and warns if it cannot see whether the source is idle',
+  onTwoBrokers(async (fixture) => {
+    await createTopics(fixture.client, [{ name: 'a' }])
+    const run = async (options: string, answerOf: (round: number) => object) => {
+      const asked: boolean[] = []
+      let isMirror = true
+      fixture.faults.clear()
+      fixture.faults.on(DescribeConfigs, async () => ({
+        results: [{ errorCode: 0, configs: isMirror ? [{ name: 'mirror.link', value: 'old' }] : [] }],
+      }))
+      fixture.faults.on(IncrementalAlterConfigs, async () => {
+        isMirror = false
+        return { responses: [{ errorCode: 0 }] }
+      })
+      fixture.faults.on(VerifyLink, async ({ fingerprints }) => {
+        const topics = [{ name: 'a', partitions: [] }]
+        return { errorCode: 0, topics, differences: [], unverified: [], ...answerOf(asked.push(fingerprints!) - 1) }
+      })
+      const text = await commandLine(fixture)(`link promote old${options}`)
+      return { notes: text.match(/^(Warning|Waiting|Checking)/gm)?.join() ?? '', asked }
+    }
+    const idle = { fingerprints: [{ name: 'records:a', checksum: 1 }] }
+    const behind = { differences: [{ name: 'records:a', status: 'pending', reason: '', remedy: '', lag: 1 }] }
+    assert.deepEqual(await run('', () => ({})), { notes: 'Warning', asked: [true, false] })
+    assert.deepEqual(await run(' --quiet-period 0s', () => ({})), { notes: '', asked: [false, false] })
+    assert.equal((await run('', () => ({ topics: [] }))).notes, '')
+    assert.deepEqual(await run(' --quiet-period 2s', () => idle), { notes: '', asked: [...Array(5).fill(true), false] })
+    for (const [rounds, notes] of [
+      [2, ''],
+      [3, 'Waiting'],
+      [9, 'Waiting'],
+    ] as const)
+      assert.equal((await run('', (round) => ({ ...idle, ...(round < rounds && behind) }))).notes, notes)
+  }),
+)

@@ -4,6 +4,8 @@ import { createTopics } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import { FIRST, onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { errorCode } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
 import { entryOf } from '../testing/client-entries.ts'
 import { listClients } from './list-clients.ts'
@@ -103,5 +105,34 @@ test(
     const stop = new AbortController()
     const aborting = () => stop.abort(new Error('stopped'))
     await assert.rejects(listWith(cluster, [aborting, {}], { signal: stop.signal }), /stopped/)
+  }),
+)
+
+test(
+  'a broker that the client has not heard of yet is asked too',
+  onTwoBrokers(async (cluster) => {
+    await listWith(cluster, [{}, {}])
+    const known = cluster.client.connections.brokers as Map<number, unknown>
+    known.delete(2)
+    assert.deepEqual((await listWith(cluster, [{}, {}])).gaps, [])
+  }),
+)
+
+test(
+  'an abort ends each request at once',
+  onTwoBrokers(async ({ client, faults }) => {
+    for (const api of [DescribeCluster, DescribeClients, Metadata]) {
+      const stop = new AbortController()
+      faults.clear()
+      let answerCount = 0
+      faults.on(api, async (_, send) => {
+        stop.abort(new Error('stopped'))
+        const response = await send()
+        answerCount++
+        return response
+      })
+      await assert.rejects(listClients(client, { topic: 'idle', signal: stop.signal }), /stopped/)
+      assert.equal(answerCount, 0, api.name)
+    }
   }),
 )

@@ -1,0 +1,82 @@
+/** The rows of `ottla client list`, for scripted answers. client.test.ts has real clients. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin'
+import { FIRST, onTwoBrokers, SECOND, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { entryOf } from '@ottla/insight/testing/client-entries.ts'
+import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
+import { commandLine } from '../testing/cli-fixture.ts'
+
+type Fields = NonNullable<Parameters<typeof entryOf>[0]>
+
+const WRITE = { kind: 'write', acks: -1 }
+
+function answer({ faults }: TwoBrokers, entries: readonly Fields[]): void {
+  faults.clear()
+  faults.on(DescribeClients, async (_, send, address) => ({
+    ...(await send()),
+    entries: address === FIRST ? entries.map(entryOf) : [],
+  }))
+}
+
+const CASES: [entries: Fields[], rows: string][] = [
+  [[{}], 'ann app ::1 - reads t - 0 s ago'],
+  [
+    [{ principal: 'Group:User:a', clientId: '', softwareName: 'sarama' }],
+    'Group:User:a - ::1 sarama reads t - 0 s ago',
+  ],
+  [[{ softwareName: 'go', softwareVersion: '1', bytesPerSecond: 50 }], 'ann app ::1 go 1 reads t 50 B/s 0 s ago'],
+  [[{ connections: 1, lastAgeMs: 29_000 }], 'ann app ::1 - reads t - now'],
+  [[{ connections: 1, lastAgeMs: 30_000 }], 'ann app ::1 - reads t - 30 s ago'],
+  [
+    [{ ...WRITE, isIdempotent: true, isTransactional: true }],
+    'ann app ::1 - writes, acks=all, transactional t - 0 s ago',
+  ],
+  [
+    [{ throttledRequests: 1, throttleAgeMs: 34_999, lastThrottleMs: 5000 }],
+    'ann app ::1 - reads, throttled t - 0 s ago',
+  ],
+  [[{ throttledRequests: 1, throttleAgeMs: 35_000, lastThrottleMs: 5000 }], 'ann app ::1 - reads t - 0 s ago'],
+  [[{ idleCloseAgeMs: 5000 }], 'ann app ::1 - reads t - 0 s ago\nann app ::1 - disconnected when idle - - 5 s ago'],
+  [
+    [
+      { kind: 'error', lastErrorCode: 10, lastAgeMs: 9000 },
+      { kind: 'error', lastErrorCode: 31, topic: '' },
+    ],
+    'ann app ::1 - gets CLUSTER_AUTHORIZATION_FAILED - - 0 s ago',
+  ],
+  [
+    ['t', 'u'].map((topic) => ({ ...WRITE, acks: 1, topic, isReplicated: topic === 'u' })),
+    'ann app ::1 - writes, acks=1 (!) t,u - 0 s ago\n(!) These writes can be lost when a leader changes. Set acks=all.',
+  ],
+]
+
+test(
+  'a row shows what a client does, how fast, and how recently',
+  onTwoBrokers(async (cluster) => {
+    for (const [entries, rows] of CASES) {
+      answer(cluster, entries)
+      const text = await commandLine(cluster)('client list')
+      assert.equal(/^USER CLIENT ADDRESS LIBRARY DOES TOPICS RATE LAST SEEN\n(.*)\nThis list/s.exec(text)?.[1], rows)
+    }
+  }),
+)
+
+test(
+  'the preview of a deletion shows the 20 latest clients, and counts the others',
+  onTwoBrokers(async (cluster) => {
+    await createTopics(cluster.client, [{ name: 't', assignments: [[1]] }])
+    const preview = () => commandLine(cluster)('topic delete t --dry-run')
+    const clients = Array.from({ length: 22 }, (_, i) => ({ clientId: `c${10 + i}`, lastAgeMs: 1000 * (30 - i) }))
+    answer(cluster, clients)
+    const text = await preview()
+    const latest = clients.slice(2).map(({ clientId }) => clientId)
+    assert.deepEqual(text.match(/\bc\d\d\b/g), latest.reverse())
+    assert.match(text, /ago\nottla client list --topic t shows 2 more.\nThis list/)
+    answer(cluster, clients.slice(2))
+    assert.match(await preview(), /ago\nThis list/)
+    cluster.faults.clear()
+    cluster.faults.reject(DescribeClients, (_, address) => address === SECOND)
+    assert.match(await preview(), /No producer or consumer of "t" was seen by the brokers that answered.\n/)
+  }),
+)

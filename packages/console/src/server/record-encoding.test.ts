@@ -1,0 +1,90 @@
+/** The choice of a schema, and the permissions for it. api/record-formats.test.ts checks the bytes. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { SchemaRegistry } from '@ottla/client/registry'
+import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { encodeJson } from './record-encoding.ts'
+
+const GUID = '0123abcd-0123-abcd-0123-0123456789AB'
+const INT = { schema: '"int"' }
+const FILE = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message File { bytes digest = 1; }' }
+const REPLIES: Record<string, unknown> = {
+  '/subjects/a-value/versions/latest': { ...INT, id: 1 },
+  '/subjects/a-key/versions/latest': { ...INT, id: 2 },
+  '/subjects/other/versions/3': { ...INT, id: 3 },
+  '/subjects/files/versions/latest': { ...FILE, id: 6 },
+  '/subjects/lost/versions/latest': { ...INT, id: 9 },
+  [`/schemas/guids/${GUID}/ids`]: [
+    { context: '.eu', id: 4 },
+    { context: '.', id: 5 },
+  ],
+  ...Object.fromEntries([1, 2, 3, 4, 5].map((id) => [`/schemas/ids/${id}`, INT])),
+  '/schemas/ids/6': FILE,
+}
+
+function encode(body: Record<string, unknown>, { json = '1', part = 'value', context = {} } = {}) {
+  const replyTo = ({ path }: { path: string }) => REPLIES[path.replace(/\?.*/, '')]
+  const requestJson = async (request: { path: string }) =>
+    replyTo(request) ?? Promise.reject(new SchemaRegistryError('unknown', `No ${request.path}`))
+  const http = async ({ url }: { url: URL }) => {
+    const reply = replyTo({ path: url.pathname })
+    return { status: reply === undefined ? 404 : 200, body: JSON.stringify(reply ?? { error_code: 40403 }) }
+  }
+  const ports = { clock: systemClock, timers: systemTimers, random: seededRandom(1), request: http }
+  const formats = new SchemaRegistry({ url: 'http://127.0.0.1:1', ports })
+  const all = { registry: { requestJson, requestObject: requestJson }, formats, user: null, ...context }
+  return encodeJson(json, { context: all as never, body, place: { topic: 'a', part, headers: [] } as never })
+}
+
+const idOf = async (...args: Parameters<typeof encode>) => (await encode(...args)).readInt32BE(1)
+
+test("the schema is the latest of the topic's subject, unless a version, an id or a GUID is chosen", async () => {
+  assert.equal(await idOf({ keySchema: { id: 3 } }), 1)
+  assert.equal(await idOf({}, { part: 'key' }), 2)
+  assert.equal(await idOf({ valueSchema: { subject: 'other', version: 3 }, protobufJson: true }), 3)
+  assert.equal(await idOf({ valueSchema: { id: 4 } }), 4)
+  assert.equal(await idOf({ valueSchema: { guid: GUID } }), 5)
+  assert.equal(await idOf({ valueSchema: { guid: GUID, subject: ':.eu:a-value' } }), 4)
+})
+
+test("bytes are base64 only in Protobuf's own JSON", async () => {
+  const [valueSchema, json] = [{ subject: 'files' }, '{"digest":"QQ=="}']
+  assert.equal((await encode({ valueSchema, protobufJson: true }, { json })).toString('hex', 6), '0a0141')
+  await assert.rejects(encode({ valueSchema: { ...valueSchema, message: 'Other' }, protobufJson: true }), /Other/)
+})
+
+test('a wrong choice or value gets its reason', async () => {
+  for (const [body, json, status, message] of [
+    [{ protobufJson: 'yes' }, '1', 400, /"protobufJson" must be true or false/],
+    [{ valueSchema: { id: 1, version: 1 } }, '1', 400, /"valueSchema" may have only one/],
+    [{ valueSchema: { id: 1, guid: GUID } }, '1', 400, /may have only one/],
+    ...[`0${GUID}`, `${GUID}0`, GUID.replace('a', 'x')].map(
+      (guid) => [{ valueSchema: { guid } }, '1', 400, /is not a GUID/] as const,
+    ),
+    [{ valueSchema: { guid: GUID, subject: ':.us:a' } }, '1', 404, /has no id in the context of ":.us:a"/],
+    [{ valueSchema: { message: 'M' } }, '1', 400, /value schema is not Protobuf, so it has no message "M"/],
+    [{ valueSchema: { subject: 'lost' } }, '1', 404, /./],
+    [{}, '{', 400, /^The value is not JSON: /],
+    [{}, '"x"', 400, /^The value does not match the schema "a-value": /],
+    [{ valueSchema: { id: 4 } }, '"x"', 400, /^The value does not match the schema 4: /],
+  ] as const)
+    await assert.rejects(encode(body, { json }), { status, message })
+})
+
+test(
+  "with the console's credentials, an id needs the permissions to read its topic and to write the record",
+  onTwoBrokers(async ({ client, fill, deny }) => {
+    await fill('a', 'b')
+    const context = { client, isShared: true, user: 'ann' }
+    const ofB = { valueSchema: { subject: 'b-value', id: 4 } }
+    assert.equal(await idOf(ofB, { context }), 4)
+    await deny('write topic a')
+    await assert.rejects(encode(ofB, { context }), /write.*"a"/i)
+    await deny('read topic b')
+    await assert.rejects(encode({ valueSchema: { subject: 'b-value', guid: GUID } }, { context }), /read.*"b"/i)
+    assert.deepEqual([await idOf({}, { context }), await idOf(ofB, { context: { client } })], [1, 4])
+  }),
+)
