@@ -8,8 +8,6 @@ import { join, relative } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 // tidy-ignore layers: Mutants must run in the tiers and under the conditions of the test runner.
-import { ignoreStalls } from '../../scripts/test/clock.ts'
-// tidy-ignore layers: Mutants must run in the tiers and under the conditions of the test runner.
 import { forbidExternalAccess } from '../../scripts/test/hermetic.ts'
 import { type CollectedTest, collectTests } from './collected-tests.ts'
 
@@ -56,11 +54,10 @@ const TIMED_OUT = Symbol('timed out')
 const loaded = new Map<string, readonly CollectedTest[]>()
 let failStep: (error: unknown) => void = () => {}
 
-function prepare({ root, sources, isHermetic }: Setup): void {
+async function prepare({ root, sources, isHermetic }: Setup): Promise<void> {
   Reflect.set(globalThis, '__stryker__', instrumentation)
   for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, (error) => failStep(error))
   if (isHermetic) forbidExternalAccess((error) => failStep(error))
-  ignoreStalls()
   const standIn = import.meta.resolve('./collected-tests.ts')
   registerHooks({
     resolve: (specifier, context, next) => next(specifier === 'node:test' ? standIn : specifier, context),
@@ -74,6 +71,10 @@ function prepare({ root, sources, isHermetic }: Setup): void {
       return { format: 'module-typescript', source, shortCircuit: true }
     },
   })
+  // This module loads product code, which could not be mutated if that happened before the hooks.
+  // tidy-ignore layers: Mutants must run in the tiers and under the conditions of the test runner.
+  const { ignoreStalls } = await import('../../scripts/test/clock.ts')
+  ignoreStalls()
 }
 
 async function perform({ file, index, mutant = '', hitsMax, timeoutMs }: Step, root: string): Promise<StepResult> {
@@ -108,5 +109,5 @@ async function perform({ file, index, mutant = '', hitsMax, timeoutMs }: Step, r
 process.on('disconnect', () => process.exit())
 const messages = on(process, 'message')
 const [setup] = (await messages.next()).value as [Setup]
-prepare(setup)
+await prepare(setup)
 for await (const [step] of messages) process.send!(await perform(step, setup.root))
