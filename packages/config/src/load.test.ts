@@ -803,3 +803,9 @@ test('a typo in an option is not attributed to the line of the file that has the
     message: 'Unknown configuration key "num.partition": did you mean "num.partitions"?',
   })
 })
+
+test('the audit of reads needs the audit trail', () => {
+  const load = (overrides: Settings) => loadConfig({ overrides: { 'audit.access.topics': 'a', ...overrides } })
+  assert.throws(() => load({}), /audit.access.topics without audit.enable=true/)
+  assert.deepEqual(load({ 'audit.enable': 'true' }).config.list('audit.access.topics'), ['a'])
+})

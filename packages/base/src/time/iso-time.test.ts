@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { formatIsoTime, parseIsoTime } from './iso-time.ts'
+import { formatIsoTime, parseIsoTime, readIsoTime } from './iso-time.ts'
 
 test('parses a time without a zone as UTC, regardless of the local time zone', () => {
   assert.equal(parseIsoTime('2023-11-14'), 1_699_920_000_000)
@@ -41,4 +41,20 @@ test('reads the offsets, eras and years that databases write', () => {
     assert.equal(formatIsoTime(parseIsoTime(text)!), iso)
   for (const text of ['0000-01-01 BC', '2100-02-29', '2023-11-14T24:01', '2023-11-14T10:00+24:00', '2023-11-14+01'])
     assert.equal(parseIsoTime(text), null, text)
+})
+
+test('a day exists by the Gregorian calendar, and may end at 24:00', () => {
+  for (const text of ['2024-02-29', '2000-02-29', '2023-02-28', '2023-01-31', '2023-12-31', '0400-02-29', '2400-03-01'])
+    assert.equal(parseIsoTime(text), Date.parse(text), text)
+  for (const text of ['2023-02-29', '1900-02-29', '2024-02-30', '2024-04-31', '2024-01-00', '2024-13-29', '2024-00-29'])
+    assert.equal(parseIsoTime(text), null, text)
+  assert.deepEqual(['1970-01-01T24:00', '1970-01-01T24:00:01'].map(parseIsoTime), [86_400_000, null])
+})
+
+test('a time shows whether it has a clock and a zone, and keeps its whole fraction', () => {
+  assert.deepEqual(readIsoTime('1970-01-02'), { wallMs: 86_400_000, fraction: '', hasClock: false, offsetMs: null })
+  const text = '1970-01-01t00:01:02.123456-00:00:03'
+  assert.deepEqual(readIsoTime(text), { wallMs: 62_000, fraction: '123456', hasClock: true, offsetMs: -3000 })
+  assert.deepEqual([text, '1970-01-01T00:00:00.5Z'].map(parseIsoTime), [65_123, 500])
+  for (const other of ['0000-01-01 BC', 'x0044-03-15 BC', '0044-03-15 BCx']) assert.equal(readIsoTime(other), null)
 })

@@ -28,7 +28,7 @@ const REPLIES: Record<string, unknown> = {
 function encode(body: Record<string, unknown>, { json = '1', part = 'value', context = {} } = {}) {
   const replyTo = ({ path }: { path: string }) => REPLIES[path.replace(/\?.*/, '')]
   const requestJson = async (request: { path: string }) =>
-    replyTo(request) ?? Promise.reject(new SchemaRegistryError('unknown', `No ${request.path}`))
+    replyTo(request) ?? Promise.reject(new SchemaRegistryError(`No ${request.path}`, 'unknown'))
   const http = async ({ url }: { url: URL }) => {
     const reply = replyTo({ path: url.pathname })
     return { status: reply === undefined ? 404 : 200, body: JSON.stringify(reply ?? { error_code: 40403 }) }

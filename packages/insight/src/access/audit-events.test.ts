@@ -128,4 +128,20 @@ test('reads and writes name the person, and are no changes', () => {
   assert.deepEqual(found({ kind: 'change' }), [false, false, true, false])
   assert.deepEqual(found({ kind: 'notable' }), [true, true, true, false])
   assert.deepEqual(found({ user: 'ann lee' }), [true, true, false, false])
+  const login = { mechanism: 'PLAIN', failure: 'wrong password' }
+  assert.ok(matches(stored({ kind: 'login', actor, login } as never, { timeMs: 1 }), { kind: 'notable' }))
+})
+
+test("a person's name is hidden with its field, and with the user", () => {
+  const what = {
+    kind: 'action',
+    actor: { ...actor, fullName: 'Ann Lee' },
+    action: { ...action, activity: 'read' },
+  } as const
+  const nameOf = (hidden: string, occurrence: Occurrence = what) => {
+    const value = encodeEvent({ what: occurrence, timeMs: 100 }, { clusterId: 'c', run, sequence: 7 })
+    return entryOf({ offset: 3, timestampMs: 9_999, value }, Masks.of({ hidden: [hidden], shown: [] })).fullName
+  }
+  const names = ['password', 'full_name', 'name', 'actor'].map((hidden) => nameOf(hidden))
+  assert.deepEqual([...names, nameOf('password', { ...what, actor })], ['Ann Lee', '•••', '•••', '•••', undefined])
 })

@@ -204,3 +204,59 @@ test('a broker to which others cannot connect is one error, and different settin
     ],
   )
 })
+
+test('other brokers are promised to serve only if each partition has a leader and a replica in sync elsewhere', () => {
+  for (const [leader, replicas, isr, isServed] of [
+    [0, [0, 1], [0], true],
+    [1, [0, 1], [0, 1], true],
+    [1, [0, 1], [1], false],
+    [-1, [0, 1], [0], false],
+  ] as const) {
+    const served = {
+      partition: 0,
+      leader: 0,
+      leaderEpoch: 0,
+      replicas,
+      isr: [0],
+      offlineReplicas: [],
+      error: 'NONE' as const,
+    }
+    const unrelated = { ...served, leader: -1, replicas: [0] }
+    const topics = [[unrelated], [served, { ...served, leader, isr }]].map((partitions, i) => {
+      return { name: `t${i}`, topicId: '', isInternal: false, error: null, partitions }
+    })
+    for (const [ids, silent, code] of [
+      [[0], [], 'brokers-missing'],
+      [[0, 1], [1], 'brokers-silent'],
+    ] as const) {
+      const brokers = ids.map((id) => ({ id, disks: [] })) as never
+      const { advice, values } = problemsOf({ topics, brokers, directories: [], silent }).find(
+        (one) => one.code === code,
+      )!
+      assert.deepEqual(values, { broker: '1', ...(!isServed && { unserved: true }) })
+      assert.match(advice!, isServed ? / its partitions( shortly)?\.$/ : /(restart the broker|and log)\.$/)
+    }
+  }
+})
+
+test("the advice for a topic without a leader depends on that topic's brokers alone", () => {
+  const topics = [1, 2].map((id) => {
+    const state = { partition: 0, leader: -1, leaderEpoch: 0, isr: [], offlineReplicas: [id], error: 'NONE' as const }
+    return { name: `t${id}`, topicId: '', isInternal: false, error: null, partitions: [{ ...state, replicas: [id] }] }
+  })
+  const problems = problemsOf({ topics, brokers: [{ id: 1, disks: [] }] as never, directories: [], silent: [] })
+  const startsBrokers = (topic: string) =>
+    /^Start/.test(problems.find(({ values }) => values?.['topic'] === topic)!.advice!)
+  assert.deepEqual(['t1', 't2'].map(startsBrokers), [false, true])
+})
+
+test('a broker that has no OAuth keys is an error, and its failing refresh is no second problem', () => {
+  const severitiesOf = (...failing: [task: string, nodeId: number][]) => {
+    const failures = failing.map(([task, nodeId]) => ({ nodeId, task, subject: '', message: task, durationMs: 0 }))
+    return problemsOf({ topics: [], brokers: [], directories: [], silent: [], failures }).map(
+      ({ severity }) => severity,
+    )
+  }
+  assert.deepEqual(severitiesOf(['oauth-keys-missing', 1], ['oauth-keys', 1]), ['error'])
+  assert.deepEqual(severitiesOf(['oauth-keys-missing', 1], ['oauth-keys', 2]), ['error', 'warning'])
+})

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
-import { BYTES_FORMS, type BytesForm, strictBytes, unambiguousBlob, unambiguousText } from './bytes.ts'
+import { BYTES_FORMS, type BytesForm, exportedForm, strictBytes, unambiguousBlob, unambiguousText } from './bytes.ts'
 
 const read = (text: string): Buffer => strictBytes(text, '--bytes base64')
 
@@ -76,3 +76,14 @@ for (const [kind, text] of [
     assert.throws(() => read(text), /--bytes base64/)
   })
 }
+
+test('a text that does not have the chosen form is rejected whole', () => {
+  for (const text of ['414', '4g', '0x4']) assert.throws(() => BYTES_FORMS.hex(text), /hex digits/, text)
+  for (const text of ['QUJDR', 'QQ==x', '!QQ==', 'QQ===', 'Q=='])
+    assert.throws(() => BYTES_FORMS.base64(text), /base64/, text)
+})
+
+test("a database's export is recognized only if all of the text fits it", () => {
+  const texts = ['\\x01ff', 'ab\\x01cd', '\\x41\\x42', 'ab\\x41', "\\x01'", 'ab']
+  assert.deepEqual(texts.map(exportedForm), ['hex', 'escaped', 'escaped', null, null, null])
+})
