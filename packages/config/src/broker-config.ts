@@ -269,6 +269,7 @@ export class BrokerConfig {
    * dynamically does not take the clients from the only static one.
    */
   isOnlyForBrokers(listener: string): boolean {
+    if (this.boolean('inter.broker.listener.shared')) return false
     return this.isProtectedListener(listener) && this.#parts.listeners.length > 1
   }
 

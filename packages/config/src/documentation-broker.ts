@@ -145,6 +145,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'http.allowed.hosts':
     'The host names under which anonymous callers may use the HTTP services, besides localhost and IP addresses.',
   'inter.broker.listener.name': 'The listener that other brokers connect to.',
+  'inter.broker.listener.shared':
+    'Whether the inter-broker listener is also a client listener, with the console and all HTTP services, although there are other listeners.',
   'internal.remote.log.chapter.segments':
     'The number of segments in one page of the manifest of a tiered partition. For tests.',
   'leader.imbalance.check.interval.seconds':

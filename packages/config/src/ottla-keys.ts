@@ -78,6 +78,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('http.allow.plaintext', 'false'),
   list('http.allowed.hosts', '', { valid: { ...anyItems, form: 'host list' } }),
   list('http.trusted.proxies', '', { valid: { ...anyItems, form: 'address list' } }),
+  boolean('inter.broker.listener.shared', 'false'),
   // Only tests change this setting. A manifest page of 500 segments takes a millisecond to process
   // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
