@@ -5,7 +5,7 @@ import type { Prompt, Stdio, Terminal, TerminalListener } from '@ottla/base/term
 import type { Clock } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
 import type { Client, ClientOptions } from '@ottla/client'
-import type { Machine } from '@ottla/setup'
+import type { AskBroker, Machine } from '@ottla/setup'
 
 export interface CommandContext {
   readonly streams: Stdio
@@ -30,6 +30,8 @@ export interface CommandContext {
   readonly runShell?: (command: string, variables: Readonly<Record<string, string>>) => Promise<string | null>
   /** The machine that `ottla setup` inspects and changes. */
   readonly openMachine?: () => Promise<Machine>
+  /** Replaces `openClient` for `ottla setup`, whose fake machines have no sockets. */
+  readonly askBroker?: AskBroker
   /** Limits the time of the process's shutdown. Absent if the command does not own its process. */
   readonly exitDeadline?: (options: ExitDeadlineOptions) => ExitDeadline
   /** Opens a line editor. Absent if standard input is not a terminal. */

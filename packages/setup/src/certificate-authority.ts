@@ -19,7 +19,10 @@ export function newAuthority(name: string, nowMs: number): TlsIdentity {
 }
 
 /** Returns a new key and its certificate. The certificate is also for clients, because a host is one to etcd. */
-export function issue(issuer: TlsIdentity, { host, nowMs }: { host: string; nowMs: number }): string {
+export function issue(
+  issuer: TlsIdentity,
+  { host, names = [host], nowMs }: { host: string; names?: readonly string[]; nowMs: number },
+): string {
   const { key, chain } = x509.newIdentity({
     subject: { CN: host.slice(0, COMMON_NAME_LENGTH_MAX) },
     issuer,
@@ -28,7 +31,7 @@ export function issue(issuer: TlsIdentity, { host, nowMs }: { host: string; nowM
       x509.basicConstraints(false),
       x509.keyUsage('peer'),
       x509.extendedKeyUsage(['serverAuth', 'clientAuth']),
-      x509.subjectAltName([host]),
+      x509.subjectAltName(names),
       x509.subjectKeyId(keyIds.own),
       x509.authorityKeyId(keyIds.issuer),
     ],

@@ -135,7 +135,7 @@ export class EtcdMembers {
   }
 
   #isOwn({ peerURLs }: Member): boolean {
-    return peerURLs.includes(peerUrlOf(this.#name))
+    return [this.#name, ...this.#file.host.formerNames].some((name) => peerURLs.includes(peerUrlOf(name)))
   }
 
   /** A broker listens only after it has read its cluster from etcd. */

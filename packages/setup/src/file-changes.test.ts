@@ -32,6 +32,7 @@ test('only its service can read a secret, and the owners and modes are those tha
   const files = systemFiles(site.fileOf('kafka1'))
   assert.deepEqual(Object.fromEntries(permissions), {
     ...Object.fromEntries(files.map((file) => [file.path, kinds[ownershipOf(file) as keyof typeof kinds]])),
+    '/etc/ottla/setup.json': { mode: 0o600 },
     ...Object.fromEntries(
       ['ottla', 'etcd', 'default', 'systemd/system/ottla.service.d'].map((path) => [`/etc/${path}`, { mode: 0o755 }]),
     ),
@@ -42,12 +43,15 @@ test('only its service can read a secret, and the owners and modes are those tha
   )
 })
 
-test('a dry run shows no key and no password', async () => {
+test('a dry run shows no key and no password, also in a hand edit', async () => {
   const file = (await siteWith([])).fileOf('kafka1')
-  const { admin, broker } = file.cluster.passwords
-  const shown = (path: string, text = 'secret') => withoutSecrets({ path, text, reader: null }, file)
+  const shown = (path: string) => withoutSecrets({ path, text: 'secret', reader: null })
   assert.deepEqual([shown('broker.pem'), shown('db-client.key'), shown('db-password')], Array(3).fill('(not shown)\n'))
-  assert.equal(shown('/a.pem/password/users', `${admin} ${broker} ${admin}`), '******** ******** ********')
+  const all = systemFiles(file).map((one) =>
+    withoutSecrets({ ...one, text: `${one.text}gateway.jwt.secret=hunter\\\n2\n` }),
+  )
+  assert.doesNotMatch(all.join(), new RegExp(Object.values(file.cluster.passwords).join('|')))
+  assert.match(all.join(), /^super.users=User:admin\ngateway.jwt.secret=\*+\n,/m)
 })
 
 test('a host that was set up by hand is refused', async () => {
@@ -73,13 +77,11 @@ test('a renewal changes only the certificates, and an earlier file does not undo
   site.nowMs += DAY_MS
   await site.prod.renew({})
   assert.deepEqual(await changesOf(site), [`renew ${LISTENER}`, `renew ${ETCD}`])
-  site.changesLeft = 2
   await site.install('kafka2')
   assert.equal(host.read(ETCD), site.fileOf('kafka2').listener.identity)
-  assert.deepEqual(
-    await changesOf(site, { file: '/prod/replaced/1/kafka2.host' }),
-    [LISTENER, ETCD].map((path) => `keep ${path}: it was issued later than the certificate in this file`),
-  )
+  await site.refuses(/^This file has revision 1, but this host already has revision 2/, {
+    file: '/prod/replaced/1/kafka2.host',
+  })
 })
 
 test('a damaged certificate is renewed, as is one of the same second, or one that has expired', async () => {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
-import type { Target } from './machine.ts'
 import { COMPANY } from './testing/company.ts'
 import { CLUSTER_ID, type FakeHost, type FakeSite, NAMES, siteWith, WAL } from './testing/fake-hosts.ts'
 
@@ -124,26 +123,20 @@ test('a host that waits for the others passes the checks again, with its own por
 
 test('a data disk that has outlived its machine is accepted only by its own broker of its own cluster', async () => {
   const site = await siteWith(['kafka1'], POSTGRES)
-  const { cluster, listener } = site.fileOf('kafka2')
-  const clusterIdAt: Target['clusterIdAt'] = async (bootstrap, { sasl, tls }) => {
-    assert.deepEqual(sasl, { mechanism: 'SCRAM-SHA-256', username: 'broker', password: cluster.passwords.broker })
-    assert.deepEqual([bootstrap, tls.trusted], ['kafka1:9093,kafka2:9093,kafka3:9093', listener.ca])
-    return 'ours'
-  }
   const own = 'version=1\ncluster.id=ours\nnode.id=2'
   for (const meta of [own.replace('=2', '=3'), own.replace('ours', 'theirs')]) {
     site.boot('kafka2').files.set(META, meta)
-    await site.refuses(/ottla has data/, { clusterIdAt })
+    await site.refuses(/ottla has data/)
   }
   site.boot('kafka2').files.set(META, own).set(CLUSTER_ID, 'theirs\n')
-  await site.refuses(/cluster\.id has data/, { clusterIdAt })
+  await site.refuses(/cluster\.id has data/)
   for (const files of [{ [META]: own }, { [CLUSTER_ID]: 'ours\n' }]) {
     const host = site.boot('kafka2')
     host.files = new Map([...host.files, ...Object.entries(files)])
     site.output = ''
-    await site.refuses(/has data/)
-    assert.match(site.output, /^Warning: Cannot ask the other brokers for the cluster id: No broker answers/)
-    await site.install('kafka2', { clusterIdAt })
+    await site.refuses(/has data/, { askBroker: async () => ({ type: 'unreachable', reason: 'timed out' }) })
+    assert.match(site.output, /^Warning: No other broker answers, so the cluster id is unknown/)
+    await site.install('kafka2')
   }
 })
 

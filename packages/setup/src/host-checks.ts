@@ -1,12 +1,12 @@
 /** The checks of `ottla setup install` before a host's first start. None of them changes anything. */
 import { join } from 'node:path'
-import { errorMessageOf, parseProperties } from '@ottla/base'
+import { isAddress, parseProperties } from '@ottla/base'
 import { isLoopback } from '@ottla/config'
 import { tlsOf, UNTRUSTED } from './certificates.ts'
 import { hasEtcdData } from './etcd-data.ts'
 import { RESPONSE_MS_MAX } from './etcd-members.ts'
-import { bootstrapOf, type Certificates, type HostFile, PORTS } from './host-file.ts'
-import type { Machine, Target } from './machine.ts'
+import { type Certificates, certificateNamesOf, type HostFile, PORTS } from './host-file.ts'
+import type { BrokerView, Machine, Target } from './machine.ts'
 import type { Service } from './services.ts'
 import { ETCD_DATA, isEtcdMember, peerUrlOf } from './system-files.ts'
 
@@ -15,9 +15,11 @@ interface Inspected extends Target {
   readonly etcd: Service
   /** Whether no earlier run has written a file. */
   readonly isFirstRun: boolean
+  /** The answer of another host's broker. */
+  readonly running: BrokerView | undefined
 }
 
-const DATA = '/var/lib/ottla'
+export const DATA = '/var/lib/ottla'
 /** An earlier unit has kept the data here. */
 const PRIVATE_DATA = '/var/lib/private/ottla'
 const IDENTITY = `${DATA}-identity`
@@ -30,6 +32,12 @@ const PACKAGED_ETCD = `http://127.0.0.1:${PORTS.etcdClients}`
 /** The state of a listening socket in /proc/net/tcp. */
 const LISTEN = '0A'
 
+const CLOUD_INIT = '/etc/cloud/cloud.cfg'
+const CLOUD_USER_DATA = '/var/lib/cloud/instance/cloud-config.txt'
+const CLOUD_PAGE = 'docs/operate/cloud-machines.md'
+
+const addingName = ({ host }: HostFile, name: string) =>
+  `ottla setup update DIRECTORY --names ${host.name}=${[...host.names, name]}`
 const unresolved = (name: string) => `The name ${name} does not resolve. Add it to DNS or to /etc/hosts`
 const foreign = (path: string) =>
   `${path} has data that may belong to another cluster or broker. If nothing needs it, move it away`
@@ -37,7 +45,17 @@ const foreign = (path: string) =>
 /** Throws with all problems. Each check returns its problems, and reports what is only a warning itself. */
 export async function checkHost(host: Inspected): Promise<void> {
   const own = await checkOwnName(host)
-  const checks = [checkOtherNames, checkServices, checkPorts, checkDisk, checkData, checkOtherHosts, checkNtp]
+  const checks = [
+    checkOtherNames,
+    checkServices,
+    checkPorts,
+    checkDisk,
+    checkData,
+    checkOtherHosts,
+    checkNtp,
+    checkSourceAddress,
+    checkCloudInit,
+  ]
   // With another host's file, the other findings would only mislead.
   const problems = own.length > 0 ? own : (await Promise.all(checks.map((check) => check(host)))).flat()
   if (problems.length > 0) throw new Error(problems.join('\n'))
@@ -50,14 +68,48 @@ export function checkStaging({ machine, root }: Target): void {
 }
 
 async function checkOwnName({ machine, file }: Inspected): Promise<string[]> {
-  const { name } = file.host
+  const { name, names } = file.host
   const addresses = await machine.resolve(name)
   if (addresses.length === 0) return [unresolved(name)]
   const loopback = addresses.find(isLoopback)
   if (loopback !== undefined)
     return [`${name} resolves to ${loopback}, which other hosts cannot reach. Correct that line of /etc/hosts`]
-  if (addresses.some((address) => machine.addresses().includes(address))) return []
-  return [`This file is for ${name}, but ${addresses[0]} is not an address of this machine. Use this host's file`]
+  const isLocal = (address: string) => !isLoopback(address) && machine.addresses().includes(address)
+  if ((await addressesOf(machine, [name, ...names])).some(isLocal)) return []
+  const ifNat = `If NAT leads that address here, add this machine's own: ${addingName(file, 'ADDRESS')}`
+  return [
+    `This file is for ${name}, but ${addresses[0]} is not an address of this machine. Use this host's file. ${ifNat}`,
+  ]
+}
+
+/** etcd accepts a peer only from an address that the peer's certificate names. */
+async function checkSourceAddress({ machine, file }: Inspected): Promise<string[]> {
+  if (!isEtcdMember(file)) return []
+  const named = await addressesOf(machine, certificateNamesOf(file.host))
+  for (const peer of file.cluster.etcdMembers.filter((name) => name !== file.host.name)) {
+    const sources = await Promise.all((await machine.resolve(peer)).map((address) => machine.sourceAddress(address)))
+    const source = sources.find((address) => address !== null)
+    if (source === undefined || sources.some((address) => named.includes(address!))) continue
+    const problem = `This machine connects to ${peer} from ${source}, which its certificate lacks, so etcd would reject it`
+    return [`${problem}. Add that address: ${addingName(file, source)}`]
+  }
+  return []
+}
+
+async function checkCloudInit(host: Inspected): Promise<string[]> {
+  const { machine, file } = host
+  const hosts = machine.read('/etc/hosts') ?? ''
+  const further = machine.list(`${CLOUD_INIT}.d`).filter((name) => name.endsWith('.cfg'))
+  const paths = [CLOUD_INIT, ...further.toSorted().map((name) => `${CLOUD_INIT}.d/${name}`), CLOUD_USER_DATA]
+  const values = paths.flatMap((path) => machine.read(path)?.match(/(?<=^manage_etc_hosts: *["']?)\w+/m) ?? [])
+  // cloud-init's template names the option, wherever it was set.
+  const isManaged = values.length === 0 ? hosts.includes('manage_etc_hosts') : !/^(false|no|off)$/i.test(values.at(-1)!)
+  if (!isManaged || file.cluster.hosts.every(({ name }) => isAddress(name))) return []
+  const advice = `Set "manage_etc_hosts: false" in the machine's user data, or see ${CLOUD_PAGE}`
+  return warning(
+    host,
+    `cloud-init will rewrite /etc/hosts at the next boot, and the hosts may lose each other. ${advice}`,
+  )
 }
 
 async function checkOtherNames(host: Inspected): Promise<string[]> {
@@ -85,7 +137,7 @@ async function checkServices({ machine, file, ottla, etcd, isFirstRun }: Inspect
 
 async function checkPorts({ machine, file, ottla, etcd }: Inspected): Promise<string[]> {
   const needed = [
-    ...(ottla.isRunning ? [] : [PORTS.clients, PORTS.metrics]),
+    ...(ottla.isRunning ? [] : [PORTS.clients, PORTS.metrics, ...(file.host.outside ? [PORTS.outside] : [])]),
     ...(etcd.isRunning || !isEtcdMember(file) ? [] : [PORTS.etcdClients, PORTS.etcdPeers]),
   ]
   const taken = [...rowsOf(machine, '/proc/net/tcp'), ...rowsOf(machine, '/proc/net/tcp6')]
@@ -116,16 +168,13 @@ async function checkData(host: Inspected): Promise<string[]> {
   const recorded = machine.read(CLUSTER_ID_FILE)?.trim()
   const directory = [DATA, PRIVATE_DATA].find((path) => hasData(machine, path))
   if (recorded === undefined && directory === undefined) return []
-  const sasl = { mechanism: 'SCRAM-SHA-256', username: 'broker', password: file.cluster.passwords.broker } as const
-  const asking = host.clusterIdAt(bootstrapOf(file.cluster), { sasl, tls: tlsOf(file.listener) })
-  const running = await asking.catch((error) => {
-    warning(host, `Cannot ask the other brokers for the cluster id: ${errorMessageOf(error)}`)
-    return null
-  })
+  const running = host.running?.clusterId
+  if (running === undefined) warning(host, 'No other broker answers, so the cluster id is unknown')
   if (directory !== undefined) {
     const meta = parseProperties(machine.read(`${directory}/meta.properties`) ?? '')
     const setting = (name: string) => meta.find(({ key }) => key === name)?.value
-    if (setting('cluster.id') !== running || setting('node.id') !== `${file.host.nodeId}`) return [foreign(directory)]
+    if (running === undefined || setting('cluster.id') !== running || setting('node.id') !== `${file.host.nodeId}`)
+      return [foreign(directory)]
   }
   return recorded === undefined || recorded === running ? [] : [foreign(CLUSTER_ID_FILE)]
 }
@@ -164,7 +213,11 @@ function warning({ warn }: Target, text: string): [] {
   return []
 }
 
-function othersOf({ cluster, host }: HostFile): string[] {
+async function addressesOf(machine: Machine, names: readonly string[]): Promise<string[]> {
+  return (await Promise.all(names.map((name) => machine.resolve(name)))).flat()
+}
+
+export function othersOf({ cluster, host }: HostFile): string[] {
   return cluster.hosts.map(({ name }) => name).filter((name) => name !== host.name)
 }
 

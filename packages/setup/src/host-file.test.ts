@@ -1,18 +1,29 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bootstrapOf, type HostFile, isHostName, parseCluster, parseHostFile } from './host-file.ts'
+import { bootstrapOf, type HostFile, isHostName, PLAIN_HOST, parseCluster, parseHostFile } from './host-file.ts'
 
-const HOST = { name: 'a', nodeId: 1, rack: null }
+const HOST = {
+  name: 'a',
+  nodeId: 1,
+  rack: null,
+  names: ['b'],
+  outside: { name: 'c', port: 1 },
+  settings: ['c=3'],
+  formerNames: ['d'],
+}
 const FILE: HostFile = {
   cluster: {
-    format: 1,
+    format: 2,
     id: 'id',
-    hosts: [HOST, { name: '10.0.0.5', nodeId: 2, rack: 'x' }],
+    hosts: [HOST, { ...PLAIN_HOST, name: '10.0.0.5', nodeId: 2, rack: 'x' }],
     etcdMembers: ['a', '10.0.0.5'],
     postgres: { url: 'postgres://db', files: { sslkey: 'key', sslcert: 'certificate' } },
     hasCompanyCa: false,
     settings: ['a=1', 'b=2'],
     passwords: { admin: 'hunter2', broker: 'hunter3' },
+    brokerUser: 'broker2',
+    history: [{ id: 'a', earlierSettings: ['a=0'] }],
+    origin: null,
   },
   host: HOST,
   listener: { ca: 'ca', identity: 'identity' },
@@ -38,7 +49,7 @@ test('a complete file is read, with or without PostgreSQL and a CA for etcd', ()
 test('a file with any wrong value is rejected, and none of it is quoted', () => {
   const { cluster } = FILE
   const unknownOption = { ...cluster, postgres: { url: '', files: { sslkey: '', constructor: '' } } }
-  const others = [unknownOption, { ...cluster, etcdMembers: ['a', '../b'] }, { ...cluster, format: 2 }]
+  const others = [unknownOption, { ...cluster, etcdMembers: ['a', '../b'] }, { ...cluster, format: 3 }]
   const texts = [...damaged(FILE, 1.5), ...others.map((one) => ({ ...FILE, cluster: one }))].map((one) =>
     JSON.stringify(one),
   )

@@ -1,16 +1,17 @@
 /**
  * The two files in which `ottla setup` describes a cluster. Both are JSON, and both contain passwords.
  *
- * - `cluster.json` is a `Cluster`. It stays in the operator's directory, for added hosts and renewals.
+ * - `cluster.json` is a `Cluster`. It stays in the operator's directory, where every later change is made.
  * - `HOST.host` is a `HostFile`: the same description, and the certificates of one host. It never has a CA's key.
  *
- * Each is written atomically. A reader throws SetupError for another `format`, and for a file that lacks a field.
+ * Each is written atomically. A reader throws SetupError for a later `format`, and for a file that lacks a field.
+ * Format 1, which Ottla 1.1.0 writes, lacks the fields that `upgraded` adds.
  */
 import { isObject } from '@ottla/base'
 import { SetupError } from './setup-error.ts'
 
-export const FORMAT = 1
-export const PORTS = { clients: 9093, metrics: 9644, etcdClients: 2379, etcdPeers: 2380 } as const
+export const FORMAT = 2
+export const PORTS = { clients: 9093, outside: 9094, metrics: 9644, etcdClients: 2379, etcdPeers: 2380 } as const
 export const SETTINGS_DIRECTORY = '/etc/ottla'
 /** The options of PostgreSQL's URL that name a file, and the name of each file on a host. */
 export const DATABASE_FILES: Readonly<Record<string, string>> = {
@@ -25,6 +26,22 @@ export interface Host {
   readonly name: string
   readonly nodeId: number
   readonly rack: string | null
+  /** Further names and addresses in its certificates. */
+  readonly names: readonly string[]
+  /** The address at which clients outside the hosts' network reach it. */
+  readonly outside: { readonly name: string; readonly port: number } | null
+  /** Lines of server.properties that override the cluster's. */
+  readonly settings: readonly string[]
+  /** The names of the machines that it replaces, under which etcd may still know its member. */
+  readonly formerNames: readonly string[]
+}
+
+/** One change of the operator's directory. */
+export interface Revision {
+  /** It is random, so that two copies of a directory never make the same revision. */
+  readonly id: string
+  /** The settings before this change, without secrets. Null if they have stayed the same. */
+  readonly earlierSettings: readonly string[] | null
 }
 
 export interface Cluster {
@@ -40,7 +57,13 @@ export interface Cluster {
   readonly hasCompanyCa: boolean
   /** Further lines of server.properties. */
   readonly settings: readonly string[]
+  /** The user as whom the brokers authenticate to each other. */
+  readonly brokerUser: string
   readonly passwords: { readonly admin: string; readonly broker: string }
+  /** Oldest first. It is empty for a description of format 1. */
+  readonly history: readonly Revision[]
+  /** The description of format 1 that this one comes from. It shows what a host without a record has been given. */
+  readonly origin: Cluster | null
 }
 
 /** Both are PEM. */
@@ -61,6 +84,8 @@ export interface HostFile {
   readonly etcd: Certificates | null
 }
 
+export const PLAIN_HOST = { names: [], outside: null, settings: [], formerNames: [] } as const
+
 const LABEL = '[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?'
 const HOST_NAME = new RegExp(`^(?=.{1,240}$)${LABEL}(?:\\.${LABEL})*$`)
 const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
@@ -75,7 +100,15 @@ export function bootstrapOf({ hosts }: Cluster): string {
   return hosts.map(({ name }) => `${name}:${PORTS.clients}`).join(',')
 }
 
-export function fileText(content: Cluster | HostFile): string {
+export function certificateNamesOf({ name, names, outside }: Host): string[] {
+  return [...new Set([name, ...names, outside?.name ?? name])]
+}
+
+export function revisionOf({ history }: Cluster): number {
+  return history.length
+}
+
+export function fileText(content: object): string {
   return `${JSON.stringify(content, null, 2)}\n`
 }
 
@@ -88,9 +121,9 @@ export function parseHostFile(text: string, path: string): HostFile {
   return parsed(text, isHostFile, `${path} is not a complete host file of this version of Ottla. ${advice}`)
 }
 
-function parsed<Content>(text: string, isValid: Check, problem: string): Content {
+export function parsed<Content>(text: string, isValid: Check, problem: string): Content {
   try {
-    const value = JSON.parse(text)
+    const value = JSON.parse(text, (_, inner) => upgraded(inner))
     if (isValid(value)) return value
   } catch {
     // The parser's error is dropped, because it quotes the text, which has secrets.
@@ -98,19 +131,36 @@ function parsed<Content>(text: string, isValid: Check, problem: string): Content
   throw new SetupError(problem)
 }
 
+function upgraded(value: unknown): unknown {
+  const { format, hosts, cluster, host } = Object(value)
+  if (format === 1) {
+    const added = { format: FORMAT, brokerUser: 'broker', history: [], origin: null }
+    return { ...Object(value), ...added, hosts: hosts.map((one: object) => ({ ...PLAIN_HOST, ...one })) }
+  }
+  return cluster?.history?.length === 0 ? { ...Object(value), host: { ...PLAIN_HOST, ...host } } : value
+}
+
 type Check = (value: unknown) => boolean
 
-const isText = (value: unknown) => typeof value === 'string'
+export const isText = (value: unknown) => typeof value === 'string'
 const orNull = (isValid: Check) => (value: unknown) => value === null || isValid(value)
-const listOf = (isItem: Check) => (value: unknown) => Array.isArray(value) && value.every(isItem)
-const having = (fields: Readonly<Record<string, Check>>) => (value: unknown) =>
+export const listOf = (isItem: Check) => (value: unknown) => Array.isArray(value) && value.every(isItem)
+export const having = (fields: Readonly<Record<string, Check>>) => (value: unknown) =>
   isObject(value) && Object.entries(fields).every(([name, isValid]) => isValid(Reflect.get(value, name)))
 const areDatabaseFiles: Check = (files) =>
   isObject(files) && Object.entries(files).every(([name, text]) => Object.hasOwn(DATABASE_FILES, name) && isText(text))
 
-const isHost = having({ name: isHostName, nodeId: Number.isInteger, rack: orNull(isText) })
+const isHost = having({
+  name: isHostName,
+  nodeId: Number.isInteger,
+  rack: orNull(isText),
+  names: listOf(isText),
+  outside: orNull(having({ name: isHostName, port: Number.isInteger })),
+  settings: listOf(isText),
+  formerNames: listOf(isHostName),
+})
 const isPair = having({ ca: isText, identity: isText })
-const isCluster = having({
+const isCluster: Check = having({
   format: (format) => format === FORMAT,
   id: isText,
   hosts: listOf(isHost),
@@ -118,6 +168,9 @@ const isCluster = having({
   postgres: orNull(having({ url: isText, files: areDatabaseFiles })),
   hasCompanyCa: (value) => typeof value === 'boolean',
   settings: listOf(isText),
+  brokerUser: isText,
   passwords: having({ admin: isText, broker: isText }),
+  history: listOf(having({ id: isText, earlierSettings: orNull(listOf(isText)) })),
+  origin: orNull((origin) => isCluster(origin)),
 })
-const isHostFile = having({ cluster: isCluster, host: isHost, listener: isPair, etcd: orNull(isPair) })
+export const isHostFile = having({ cluster: isCluster, host: isHost, listener: isPair, etcd: orNull(isPair) })

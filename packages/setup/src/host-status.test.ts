@@ -3,11 +3,12 @@ import { test } from 'node:test'
 import { HostStatus } from './host-status.ts'
 import { type FakeSite, type Installation, NAMES, siteWith } from './testing/fake-hosts.ts'
 
-const statusOf = (site: FakeSite, how?: Installation) => new HostStatus(site.targetOf('kafka2', how))
+const REPLACE = { job: 'replace' } as const
 
-async function reportOf(site: FakeSite, name = 'kafka2'): Promise<string> {
-  const { states, error, advice } = await new HostStatus(site.targetOf(name)).report()
-  return [...states.map((state) => state.join(': ')), ...(error ? [error.message] : advice)].join('\n')
+/** Returns what a run on the host prints at its end. */
+async function reportOf(site: FakeSite, name = 'kafka2', how: Installation = {}): Promise<string> {
+  const { states, error, advice } = (await site.install(name, how))!
+  return [...states.map((state) => state.join(': ')), ...advice, ...(error ? [error.message] : [])].join('\n')
 }
 
 /** The address answers with an error for this long. */
@@ -42,72 +43,125 @@ test('a host without etcd waits only for its broker, and is not told to replace 
   const site = await siteWith([], { postgres: 'postgres://me@db/app' })
   failing(site, /ready/, 1_000)
   assert.equal(await msOf(site, () => site.install('kafka2')), 1_000)
-  assert.equal(await msOf(site, () => statusOf(site).untilWhole()), 0)
-  assert.equal(await reportOf(site), 'broker 2: ready and in sync, at kafka2:9093')
+  assert.equal(await reportOf(site, 'kafka2', REPLACE), 'broker 2: ready and in sync, at kafka2:9093')
   const waiting = await siteWith([])
   await waiting.prod.addHosts('kafka4', {})
   waiting.boot('kafka4')
-  await waiting.install('kafka4')
   assert.match(await reportOf(waiting, 'kafka4'), /\nInstall kafka1 and kafka2 and kafka3 next.*$/)
 })
 
-test('the report tells a broker that is not ready, not in sync, silent or stopped', async () => {
+test('a broker that is not ready, not in sync, silent or stopped fails the command, which names the cause', async () => {
   const site = await siteWith(NAMES)
   const host = site.host('kafka2')
-  failing(site, /ready/)
-  assert.match(await reportOf(site), /broker 2: not ready \(one; two\), at/)
-  failing(site, /in-sync/)
-  assert.match(await reportOf(site), /broker 2: ready, at/)
+  for (const path of [/ready/, /in-sync/]) {
+    failing(site, path)
+    assert.match(await reportOf(site), /broker 2: not ready, at.*\n.*ottla is not ready after 120 s: one; two\. /)
+  }
+  failing(site, /ready|health/)
+  assert.match(await reportOf(site), /two; etcd: 0 of 3 members are healthy.*ports 2379 and 2380/)
   host.intercept = ({ url }) => (url.port === '9644' ? assert.fail('refused') : undefined)
-  assert.match(await reportOf(site), /broker 2: not ready \(no answer on port 9644\)/)
+  assert.match(await reportOf(site), /120 s: no answer on port 9644/)
   host.services.ottla.isRunning = false
   assert.match(await reportOf(site), /broker 2: stopped, .*\nThe service ottla is not running/)
   host.services.etcd.isRunning = false
   assert.match(await reportOf(site), /without kafka2\n.*\nThe service etcd is not running/)
 })
 
-test('a start waits for the own member and for the broker, and says so every ten seconds', async () => {
+test('a run waits for the own member and for the broker, and says so every ten seconds', async () => {
   const site = await siteWith(NAMES)
   failing(site, /kafka2.*members/, 25_000)
-  assert.equal(await msOf(site, () => statusOf(site).untilStarted()), 25_000)
-  failing(site, /ready/, 10_000)
-  assert.equal(await msOf(site, () => statusOf(site).untilStarted()), 10_000)
-  assert.equal(site.output, `${'Waiting for etcd: no answer\n'.repeat(2)}Waiting for ottla: one; two\n`)
+  assert.equal(await msOf(site, () => site.install('kafka2')), 25_000)
+  failing(site, /ready/, 10_500)
+  assert.equal(await msOf(site, () => site.install('kafka2')), 10_500)
+  const ofEtcd = 'Waiting for etcd: its member does not answer on port 2380\n'
+  assert.equal(site.output, `${ofEtcd.repeat(2)}Waiting for ottla: one; two\n`)
 })
 
-test('a wait ends after two minutes, when the service stops, or when it is interrupted', async () => {
+test('a replacement waits two minutes for the members, or until it is interrupted', async () => {
   const site = await siteWith(NAMES)
-  for (const [address, service] of [
-    [/health/, 'etcd'],
-    [/ready/, 'ottla'],
-  ] as const) {
-    failing(site, address)
-    const told = new RegExp(`${service} is not ready after 120 s .*journalctl -u ${service}`)
-    assert.equal(await msOf(site, () => assert.rejects(statusOf(site).untilWhole(), told)), 120_500)
-  }
-  await assert.rejects(statusOf(site, { signal: AbortSignal.abort() }).untilStarted(), { name: 'AbortError' })
-  site.host('kafka2').services.ottla.isRunning = false
-  await assert.rejects(statusOf(site).untilStarted(), /ottla is not running/)
+  site.boot('kafka2')
+  await site.install('kafka2', REPLACE)
+  failing(site, /kafka3.*health/)
+  assert.match(await reportOf(site, 'kafka2', REPLACE), /etcd is not ready after 120 s: 2 of 3 .* without kafka3/)
+  const target = site.targetOf('kafka2', { ...REPLACE, signal: AbortSignal.abort() })
+  await assert.rejects(new HostStatus(target).settled({ isStarting: true }), { name: 'AbortError' })
 })
 
-test('a replaced host waits for as long as its replicas are copied', async () => {
+test('a replaced host waits for as long as its replicas are copied, but not if the copying stands still', async () => {
   const site = await siteWith(NAMES)
-  site.boot('kafka2').inSyncAtMs = site.nowMs + 200_000
-  assert.equal(await msOf(site, () => site.install('kafka2', { job: 'replace' })), 200_000)
+  const host = Object.assign(site.boot('kafka2'), { inSyncAtMs: site.nowMs + 400_000, copiedBytesPerMs: 100 })
+  assert.match(await reportOf(site, 'kafka2', REPLACE), /not ready after 120 s: replicas out of sync/)
   assert.match(site.output, /^Replaced the etcd member kafka2\nWaiting for ottla: replicas out of sync/)
+  host.copiedBytesPerMs = 200
+  assert.equal(await msOf(site, () => site.install('kafka2', REPLACE)), 280_000)
   site.assertWhole()
+  failing(site, /in-sync/)
+  assert.equal(await msOf(site, () => site.install('kafka2')), 120_000)
 })
 
 test('a replaced host without etcd does not wait for a member that is down', async () => {
   const site = await siteWith(['kafka1', 'kafka2'])
   await site.prod.addHosts('kafka4', {})
   site.boot('kafka4')
-  assert.equal(await msOf(site, () => site.install('kafka4', { job: 'replace' })), 0)
+  assert.equal(await msOf(site, () => site.install('kafka4', REPLACE)), 0)
 })
 
 test('half of the members are no quorum', async () => {
   const site = await siteWith(['kafka2'])
   const target = site.targetOf('kafka2')
   const file = { ...target.file, cluster: { ...target.file.cluster, etcdMembers: ['kafka1', 'kafka2'] } }
-  assert.deepEqual((await new HostStatus({ ...target, file }).report()).states[0], ['etcd', 'no quorum yet'])
+  const { states } = await new HostStatus({ ...target, file }).settled({ isStarting: true })
+  assert.deepEqual(states[0], ['etcd', 'no quorum yet'])
+})
+
+test("a closed port fails the command, also that of another host's further broker", async () => {
+  const site = await siteWith(['kafka1'], { set: [['brokers.per.host', '2']] })
+  site.closedPorts.add(9093)
+  assert.match(await reportOf(site), /after 30 s: broker 1 runs on kafka1, but .* port 9093 is open/)
+  site.closedPorts.add(9103).delete(9093)
+  assert.match(await reportOf(site), /broker 1001 runs on kafka1, but .* port 9103 is open/)
+  site.closedPorts.clear()
+  assert.match(await reportOf(site), /\nbrokers 2, 1002: ready and in sync, at kafka2:9093$/)
+})
+
+test('a host is not ready without one of its brokers, or with a password that has been changed', async () => {
+  const site = await siteWith(NAMES)
+  site.brokers.set(1002, 'kafka2')
+  assert.match(await reportOf(site), /broker 1002 belongs to this host, but does not run/)
+  site.users.set('broker', 'changed')
+  assert.match(await reportOf(site), /cannot authenticate to this host's broker: invalid credentials/)
+})
+
+test('another host that is down does not fail the command, and a first start waits briefly for it', async () => {
+  const site = await siteWith(['kafka1'])
+  site.host('kafka1').services.ottla.isRunning = false
+  assert.equal(await msOf(site, () => site.install('kafka2')), 10_000)
+  await site.install('kafka3')
+  assert.equal(await msOf(site, async () => assert.match(await reportOf(site), /ready and in sync/)), 0)
+})
+
+test('after an expiry, the first renewal names the hosts whose certificates are still missing', async () => {
+  const site = await siteWith(NAMES)
+  site.host('kafka2').intercept = ({ url }) => {
+    if (/kafka1:2380|kafka3:9093/.test(url.href))
+      throw Object.assign(new Error('expired'), { code: 'CERT_HAS_EXPIRED' })
+    return url.port === '9644' ? { status: 503, body: 'not ready' } : undefined
+  }
+  assert.match(
+    await reportOf(site),
+    /waiting for the other certificates.*\nThe certificates of kafka1 and kafka3 have expired[^\n]*$/,
+  )
+})
+
+test('the first start on a large host mentions brokers.per.host, unless it is set', async () => {
+  for (const [set, cores, isMentioned] of [
+    [[], 4, true],
+    [[], 3, false],
+    [[['brokers.per.host', '1']], 4, false],
+  ] as const) {
+    const site = await siteWith(['kafka1'], { set })
+    site.host('kafka2').cores = cores
+    assert.equal(/4 cores.*brokers\.per\.host/.test(await reportOf(site)), isMentioned)
+    assert.doesNotMatch(await reportOf(site), /cores/)
+  }
 })

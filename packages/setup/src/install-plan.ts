@@ -1,6 +1,7 @@
 /** Decides everything that an installation does, and changes nothing. */
 import { join } from 'node:path'
 import { errorMessageOf } from '@ottla/base'
+import { askOthers, checkCluster, checkNewLogin } from './cluster-checks.ts'
 import { etcdSetting, hasEtcdData } from './etcd-data.ts'
 import { EtcdMembers, type Replacement } from './etcd-members.ts'
 import { type Accounts, type FileChange, isMarked, planFiles } from './file-changes.ts'
@@ -43,8 +44,14 @@ async function planHost(target: Target): Promise<Plan> {
   const isFirstRun = !isMarked(target)
   const [ottla, etcd] = await Promise.all([serviceOf(machine, 'ottla'), serviceOf(machine, 'etcd')])
   const isComplete = !isFirstRun && machine.read(CLUSTER_ID_FILE) !== null
-  if (!isComplete) await checkHost({ ...target, ottla, etcd, isFirstRun })
   const changes = await planFiles(target, { isComplete })
+  if (isComplete) await checkNewLogin(target, changes)
+  else {
+    const answers = await askOthers(target, changes)
+    const running = answers.values().find((answer) => answer.type === 'answered')
+    await checkHost({ ...target, ottla, etcd, isFirstRun, running })
+    await checkCluster(target, { changes, answers })
+  }
   const plan = { changes, accounts: await accountsOf(machine, changes), startsServices: !isComplete, replacement: null }
   if (!isEtcdMember(file)) return plan
   const members = new EtcdMembers(machine, file)
@@ -63,9 +70,9 @@ async function planHost(target: Target): Promise<Plan> {
 function withEtcdBootstrap(machine: Machine, plan: Plan, bootstrap: EtcdBootstrap): Plan {
   const changes = plan.changes.map((change): FileChange => {
     if (change.path !== ETCD_SETTINGS) return change
-    const present = change.action === 'keep' ? machine.read(ETCD_SETTINGS) : null
-    const text = withBootstrap(present ?? change.text, bootstrap)
-    return { ...change, text, action: text === present ? 'keep' : 'write' }
+    const text = withBootstrap(change.text, bootstrap)
+    const isRewritten = change.action === 'keep' && text !== machine.read(ETCD_SETTINGS)
+    return { ...change, text, action: isRewritten ? 'write' : change.action }
   })
   return { ...plan, changes }
 }

@@ -36,7 +36,7 @@ test('a second run does not restart a member that has data', async () => {
 test('a broker that cannot start fails the command', async () => {
   const site = await siteWith(['kafka1'])
   site.host('kafka2').canStartBroker = false
-  await assert.rejects(site.install('kafka2'), /journalctl -u ottla/)
+  assert.match(`${(await site.install('kafka2'))!.error}`, /journalctl -u ottla/)
 })
 
 test('a replacement keeps the data of the old member, and the edits of its settings', async () => {

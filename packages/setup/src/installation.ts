@@ -1,31 +1,43 @@
 /**
  * Executes the plan of an installation, in an order in which the same command can continue after a kill:
  *
- * 1. It writes the marker, by which a later run knows the host as its own, and then the other files.
+ * 1. It writes the marker, by which a later run knows the host as its own, and then the record and the other files.
  * 2. With `--replace`, it moves etcd's old data aside, and replaces the member.
  * 3. It enables and starts etcd and the broker.
  */
 import { etcdDataOf, hasEtcdData } from './etcd-data.ts'
 import { EtcdMembers, type Replacement } from './etcd-members.ts'
 import { writeFiles } from './file-changes.ts'
+import { beginRecord } from './host-record.ts'
 import { type HostReport, HostStatus } from './host-status.ts'
 import type { Plan } from './install-plan.ts'
 import type { Target } from './machine.ts'
 import { systemctl } from './services.ts'
-import { isEtcdMember } from './system-files.ts'
+import { ETCD_DIRECTORY, ETCD_SETTINGS, isEtcdMember, MARKER } from './system-files.ts'
 
 /** Resolves with null if the job is only to write the files. */
 export async function install(target: Target, plan: Plan, onWritten: () => Promise<void>): Promise<HostReport | null> {
   target.signal.throwIfAborted()
-  writeFiles(target, plan.changes, plan.accounts)
+  const write = (isWanted: (path: string) => boolean) =>
+    writeFiles(
+      target,
+      plan.changes.filter(({ path }) => isWanted(path)),
+      plan.accounts,
+    )
+  write((path) => path === MARKER)
+  const finishRecord = await beginRecord(target, plan.changes)
+  write(isOfEtcd)
+  write((path) => path !== MARKER && !isOfEtcd(path))
+  finishRecord()
   await onWritten()
   if (target.job === 'stage') return null
   if (plan.replacement !== null) await replaceMember(target, plan.replacement)
   if (plan.startsServices) await startServices(target)
-  const status = new HostStatus(target)
-  if (target.job === 'replace') await status.untilWhole()
-  else if (plan.startsServices) await status.untilStarted()
-  return await status.report()
+  return await new HostStatus(target).settled({ isStarting: plan.startsServices })
+}
+
+function isOfEtcd(path: string): boolean {
+  return path === ETCD_SETTINGS || path.startsWith(`${ETCD_DIRECTORY}/`)
 }
 
 /** Only the subdirectory is moved, because the data directory may be a mount point. */

@@ -13,6 +13,7 @@ export interface Permissions {
 
 export interface Machine {
   readonly isRoot: boolean
+  readonly cores: number
   readonly http: HttpClient
   readonly handshake: typeof handshakeInMemory
   readonly clock: Clock
@@ -33,6 +34,8 @@ export interface Machine {
   resolve(name: string): Promise<string[]>
   /** The addresses of the machine's network interfaces. */
   addresses(): string[]
+  /** Returns the address from which this machine connects to that one, or null if it has no route. Sends nothing. */
+  sourceAddress(destination: string): Promise<string | null>
 }
 
 export interface Target {
@@ -45,8 +48,29 @@ export interface Target {
   /** Write to standard output and to standard error. */
   print(text: string): Promise<void>
   warn(text: string): void
-  /** Asks the brokers for Kafka's cluster id. */
-  clusterIdAt(bootstrap: string, access: { sasl: Login; tls: ClientTls }): Promise<string | null>
+  /** Whether the file wins over a later revision, over hand edits, and over the settings of the running brokers. */
+  readonly isForced: boolean
+  readonly askBroker: AskBroker
 }
 
-type Login = { readonly mechanism: 'SCRAM-SHA-256'; readonly username: string; readonly password: string }
+export type Login = { readonly mechanism: 'SCRAM-SHA-256'; readonly username: string; readonly password: string }
+
+/** Authenticates to the broker at this address, and asks no other. It rejects only if the command is interrupted. */
+export type AskBroker = (
+  address: string,
+  how: { readonly login: Login; readonly tls: ClientTls; readonly withSettings?: boolean },
+) => Promise<BrokerView | { readonly type: 'rejected' | 'unreachable'; readonly reason: string }>
+
+export interface BrokerView {
+  readonly type: 'answered'
+  readonly clusterId: string | null
+  /** All registered brokers. */
+  readonly brokers: readonly {
+    readonly nodeId: number
+    readonly host: string
+    readonly port: number
+    readonly isFenced?: true
+  }[]
+  /** With `withSettings`, those in the broker's file, without secrets. */
+  readonly settings: ReadonlyMap<string, string>
+}

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { PLAIN_HOST } from './host-file.ts'
 import { type ClusterOptions, hostsOf, newCluster } from './new-cluster.ts'
 import { ROOT } from './testing/company.ts'
 import { FakeSite } from './testing/fake-hosts.ts'
@@ -34,7 +35,7 @@ for (const [names, options, told] of [
   ['a,b,c', set('log.dir', '/a'), /cannot change log.dir/],
   ['a,b,c', set('cluster.id.file', '/a'), /cannot change cluster.id.file/],
   ['a,b,c', set('num.partitons', '7'), /num.partitons/],
-  ['a,b,c', set('num.partitions', 'many'), /num.partitions.*--set/],
+  ['a,b,c', set('num.partitions', 'many'), /num.partitions.*settings of a\)/],
   ['a,b,c', set('num.io.threads', '8'), /would ignore num.io.threads/],
   ['a,b,c', set('ssl.key.password ', 'hunter2'), /can see a secret in --set/],
   ['a,b,c', { postgres: 'etcd://postgres:2379' }, /expected postgres/],
@@ -57,8 +58,8 @@ test('each cluster has its own id and passwords', () => {
 
 test('hosts are numbered up to 999, because further brokers of a host have the ids above', () => {
   assert.deepEqual(hostsOf('A, b', { racks: 'X, y', firstId: 998 }), [
-    { name: 'a', nodeId: 998, rack: 'X' },
-    { name: 'b', nodeId: 999, rack: 'y' },
+    { ...PLAIN_HOST, name: 'a', nodeId: 998, rack: 'X' },
+    { ...PLAIN_HOST, name: 'b', nodeId: 999, rack: 'y' },
   ])
   assert.throws(() => hostsOf('a,b', { racks: undefined, firstId: 999 }), /at most 999 hosts/)
 })

@@ -1,32 +1,36 @@
 /** Turns the options of `ottla setup create` into the description of a cluster. It writes nothing. */
-import { errorMessageOf, parseProperties, propertiesText, systemRandom } from '@ottla/base'
-import { HOST_ID_STEP, isEveryAddress, isLoopback, isSecret, loadConfig, parseMetadataStore } from '@ottla/config'
+import { errorMessageOf, systemRandom } from '@ottla/base'
+import { HOST_ID_STEP, isEveryAddress, isLoopback, parseMetadataStore } from '@ottla/config'
 import { certificatesIn } from './certificates.ts'
-import { type Cluster, DATABASE_FILES, FORMAT, type Host, isHostName, SETTINGS_DIRECTORY } from './host-file.ts'
+import { type Changes, withChanges } from './cluster-changes.ts'
+import {
+  type Cluster,
+  DATABASE_FILES,
+  FORMAT,
+  type Host,
+  isHostName,
+  PLAIN_HOST,
+  SETTINGS_DIRECTORY,
+} from './host-file.ts'
 import type { Machine } from './machine.ts'
 import { SetupError } from './setup-error.ts'
-import { serverProperties } from './system-files.ts'
 
-export interface ClusterOptions {
+export interface ClusterOptions extends Pick<Changes, 'set' | 'names' | 'outside'> {
   readonly racks?: string
   readonly postgres?: string
   readonly certificates?: string
-  readonly set?: readonly (readonly [name: string, value: string])[]
 }
 
 /** Fewer hosts cannot lose one and keep two replicas. It is also the size of etcd. */
-const HOSTS_MIN = 3
+export const HOSTS_MIN = 3
 const PASSWORD_BYTES = 24
 const ID_BYTES = 8
-/** The unit's own arguments would override these settings. */
-const SET_BY_UNIT = ['log.dirs', 'log.dir', 'cluster.id.file']
 
 /** Throws SetupError. */
 export function newCluster(machine: Machine, names: string, options: ClusterOptions): Cluster {
   const hosts = hostsOf(names, { racks: options.racks, firstId: 1 })
   if (hosts.length < HOSTS_MIN)
     throw new SetupError(`A cluster needs at least ${HOSTS_MIN} hosts, so that it can lose one`)
-  const random = (bytes: number): string => systemRandom.bytes(bytes).toString('hex')
   const cluster: Cluster = {
     format: FORMAT,
     id: random(ID_BYTES),
@@ -35,9 +39,21 @@ export function newCluster(machine: Machine, names: string, options: ClusterOpti
     postgres: options.postgres === undefined ? null : databaseOf(machine, options.postgres),
     hasCompanyCa: options.certificates !== undefined,
     settings: [],
+    brokerUser: 'broker',
     passwords: { admin: random(PASSWORD_BYTES), broker: random(PASSWORD_BYTES) },
+    history: [],
+    origin: null,
   }
-  return withSettings(cluster, options.set ?? [])
+  return revised(withChanges(cluster, options), null)
+}
+
+/** Appends a revision to the history. */
+export function revised(cluster: Cluster, earlierSettings: readonly string[] | null): Cluster {
+  return { ...cluster, history: [...cluster.history, { id: random(ID_BYTES), earlierSettings }] }
+}
+
+function random(bytes: number): string {
+  return systemRandom.bytes(bytes).toString('hex')
 }
 
 /** Numbers the hosts of a comma-separated list from `firstId`. Throws SetupError. */
@@ -53,7 +69,7 @@ export function hostsOf(list: string, { racks, firstId }: { racks: string | unde
       throw new SetupError(`"${name}" is not a host name or an IPv4 address. Give no port, and use a name for IPv6`)
     if (isLoopback(name) || isEveryAddress(name)) throw new SetupError(`Other machines cannot reach a host at ${name}`)
     if (names.indexOf(name) !== index) throw new SetupError(`The host ${name} is listed twice`)
-    return { name, nodeId: firstId + index, rack: rackNames?.[index] ?? null }
+    return { name, nodeId: firstId + index, rack: rackNames?.[index] ?? null, ...PLAIN_HOST }
   })
 }
 
@@ -64,7 +80,7 @@ function acrossRacks(hosts: readonly Host[]): string[] {
 }
 
 /** Reads the files that the URL names, and replaces their paths with those on a host. */
-function databaseOf(machine: Machine, url: string): NonNullable<Cluster['postgres']> {
+export function databaseOf(machine: Machine, url: string): NonNullable<Cluster['postgres']> {
   if (!/^postgres(ql)?:/.test(url)) throw new SetupError('Invalid --postgres: expected postgres://user@host/database')
   let location: ReturnType<typeof parseMetadataStore>
   try {
@@ -86,27 +102,4 @@ function databaseOf(machine: Machine, url: string): NonNullable<Cluster['postgre
     return `${option}=${SETTINGS_DIRECTORY}/${DATABASE_FILES[option]}`
   })
   return { url: onHosts, files }
-}
-
-function withSettings(cluster: Cluster, pairs: NonNullable<ClusterOptions['set']>): Cluster {
-  const host = cluster.hosts[0]!
-  const taken = [...SET_BY_UNIT, ...parseProperties(serverProperties({ cluster, host })).map(({ key }) => key)]
-  const settings = pairs.map(([spaced, value]) => {
-    const name = spaced.trim()
-    // A properties file ends a name at a space or a colon, and reads `#` as a comment.
-    if (/[\s:#!\\]/.test(name)) throw new SetupError('--set needs NAME=VALUE, with the name of one setting')
-    if (taken.includes(name)) throw new SetupError(`--set cannot change ${name}, which the installation sets`)
-    if (isSecret(name, value))
-      throw new SetupError(`Other users can see a secret in --set. Add ${name} to server.properties on the hosts`)
-    return propertiesText({ [name]: value }).trimEnd()
-  })
-  const complete = { ...cluster, settings }
-  try {
-    const text = serverProperties({ cluster: complete, host })
-    const [ignored] = loadConfig({ files: [{ name: '--set', text }] }).ignored
-    if (ignored !== undefined) throw new SetupError(`A broker would ignore ${ignored.key}: ${ignored.reason}`)
-  } catch (error) {
-    throw new SetupError(errorMessageOf(error))
-  }
-  return complete
 }

@@ -2,9 +2,10 @@
 // biome-ignore-all lint/style/noRestrictedImports: This is the adapter, and no other command needs owners, modes or names.
 // biome-ignore-all lint/style/noRestrictedGlobals: As above.
 import { execFile } from 'node:child_process'
+import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
 import * as fs from 'node:fs'
-import { networkInterfaces } from 'node:os'
+import { availableParallelism, networkInterfaces } from 'node:os'
 import { dirname } from 'node:path'
 import { decodeProperties, deferred, withLineFeeds } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
@@ -15,9 +16,11 @@ import type { Machine, Permissions } from './machine.ts'
 
 const PROGRAM_MS_MAX = 120_000
 const PARENT_MODE = 0o755
+const DISCARD_PORT = 9
 
 export const nodeMachine: Machine = {
   isRoot: process.getuid?.() === 0,
+  cores: availableParallelism(),
   http: httpRequest,
   handshake: handshakeInMemory,
   clock: systemClock,
@@ -38,6 +41,13 @@ export const nodeMachine: Machine = {
   },
   resolve: async (name) => (await lookup(name, { all: true }).catch(() => [])).map(({ address }) => address),
   addresses: () => Object.values(networkInterfaces()).flatMap((list) => list!.map(({ address }) => address)),
+  sourceAddress(destination) {
+    const { promise, resolve } = deferred<string | null>()
+    const socket = createSocket(destination.includes(':') ? 'udp6' : 'udp4')
+    socket.on('error', () => resolve(null))
+    socket.connect(DISCARD_PORT, destination, (error?: Error) => resolve(error ? null : socket.address().address))
+    return promise.finally(() => socket.close())
+  },
 }
 
 function unlessMissing<Result>(read: () => Result): Result | null {

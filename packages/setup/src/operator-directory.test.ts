@@ -5,6 +5,7 @@ import { parseProperties } from '@ottla/base'
 import { issued } from '@ottla/base/testing/certificates.ts'
 import { DAY_MS } from '@ottla/base/time'
 import { newAuthority } from './certificate-authority.ts'
+import { PLAIN_HOST } from './host-file.ts'
 import { alone, COMPANY, ISSUING, identityOf, ROOT } from './testing/company.ts'
 import { FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
 
@@ -35,21 +36,14 @@ test("only the owner can read the secrets, and the CA's key is in no other file"
   const [file] = await site.prod.create('a,b,c', {})
   await site.prod.addHosts('d', {})
   await site.prod.renew({})
-  const hostFiles = ['a', 'b', 'c', 'd'].flatMap((name) => [`${name}.host`, `replaced/1/${name}.host`])
-  assert.deepEqual(modesOf(site), {
-    '/prod': '700',
-    '/prod/replaced/1': '700',
-    '/prod/ca.pem': '644',
-    ...Object.fromEntries(
-      ['ca.key', 'admin.properties', 'cluster.json', ...hostFiles].map((name) => [`/prod/${name}`, '600']),
-    ),
-  })
+  const open = Object.entries(modesOf(site)).filter(([, mode]) => !/^[67]00$/.test(mode))
+  assert.deepEqual(open, [['/prod/ca.pem', '644']])
   assert.deepEqual(holdersOf(site, site.operator.read('/prod/ca.key')!), ['/prod/ca.key'])
   assert.equal(file!.etcd, null)
   assert.equal(new X509Certificate(file!.listener.identity).issuer, `CN=Ottla CA ${file!.cluster.id}`)
   const admin = parseProperties(site.operator.read('/prod/admin.properties')!).map(({ key, value }) => [key, value])
   assert.deepEqual(Object.fromEntries(admin), {
-    'bootstrap.servers': 'a:9093,b:9093,c:9093',
+    'bootstrap.servers': 'a:9093,b:9093,c:9093,d:9093',
     'security.protocol': 'SASL_SSL',
     'sasl.mechanism': 'SCRAM-SHA-256',
     'sasl.jaas.config': `org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="${file!.cluster.passwords.admin}";`,
@@ -73,7 +67,7 @@ test('no file is overwritten, also after an interrupted run', async () => {
   await refuses(site, () => site.prod.renew({}), 'missing-file', /cluster.json does not exist/)
   site.operator.files = new Map([['/prod/cluster.yaml', '']])
   await create()
-  await refuses(site, create, 'existing-file', /already has cluster.json, .*Use --add-hosts/)
+  await refuses(site, create, 'existing-file', /already has cluster.json, .*Use "ottla setup update"/)
   await refuses(site, () => site.prod.addHosts('d,b', {}), 'existing-file', /already has b.host, .*--replace/)
   await refuses(site, () => site.prod.addHosts('d', { racks: 'x' }), 'invalid', /has no racks/)
 })
@@ -81,18 +75,18 @@ test('no file is overwritten, also after an interrupted run', async () => {
 test('added hosts get new ids and the same settings, and an interruption gives no id twice', async () => {
   const site = await siteWith([], { racks: 'x,y,z', set: [['brokers.per.host', '2']] })
   await refuses(site, () => site.prod.addHosts('d', {}), 'invalid', /pass --racks/)
-  site.changesLeft = 2
+  site.changesLeft = 4
   await assert.rejects(site.prod.addHosts('d,e', { racks: 'x,y' }), /Killed/)
   site.changesLeft = Number.POSITIVE_INFINITY
   await site.prod.addHosts('f', { racks: 'z' })
   assert.deepEqual(await site.prod.addHosts('e', { racks: 'y' }), [site.fileOf('e')])
   const { cluster, host } = site.fileOf('e')
-  assert.deepEqual(host, { name: 'e', nodeId: 5, rack: 'y' })
+  assert.deepEqual(host, { ...PLAIN_HOST, name: 'e', nodeId: 5, rack: 'y' })
   assert.deepEqual(
     cluster.hosts.map(({ nodeId }) => nodeId),
     [1, 2, 3, 4, 5, 6],
   )
-  assert.deepEqual({ ...cluster, hosts: [] }, { ...site.fileOf('kafka1').cluster, hosts: [] })
+  assert.deepEqual(cluster, site.fileOf('kafka1').cluster)
 })
 
 test('each renewal keeps the earlier files, the passwords and the CA', async () => {
@@ -105,13 +99,16 @@ test('each renewal keeps the earlier files, the passwords and the CA', async () 
     await site.prod.renew({})
     const { cluster, listener } = site.fileOf('kafka2')
     assert.equal(operator.read(`/prod/replaced/${renewal}/kafka2.host`), text)
-    assert.deepEqual([cluster, listener.ca], [earlier.cluster, earlier.listener.ca])
+    assert.deepEqual(
+      [{ ...cluster, history: cluster.history.slice(0, -1) }, listener.ca],
+      [earlier.cluster, earlier.listener.ca],
+    )
     assert.equal(
       +new X509Certificate(listener.identity).validToDate - +new X509Certificate(earlier.listener.identity).validToDate,
       40 * DAY_MS,
     )
   }
-  assert.deepEqual(operator.list('/prod/replaced/9'), ['kafka1.host', 'kafka2.host'])
+  assert.deepEqual(operator.list('/prod/replaced/9'), ['cluster.json', 'kafka1.host', 'kafka2.host'])
 })
 
 test('a renewal needs the CA that the cluster has', async () => {

@@ -17,6 +17,12 @@ export async function serviceOf(machine: Machine, name: ServiceName): Promise<Se
   }
 }
 
+/** Returns the id that systemd has given to this run of the service, or null if the service does not run. */
+export async function invocationOf(machine: Machine, name: ServiceName): Promise<string | null> {
+  if (!(await serviceOf(machine, name)).isRunning) return null
+  return await systemctl(machine, 'show', '--property=InvocationID', name)
+}
+
 export async function systemctl(machine: Machine, ...args: readonly string[]): Promise<string> {
   const { isOk, output } = await machine.run('systemctl', args)
   if (!isOk) throw new Error(`"systemctl ${args.join(' ')}" has failed: ${output}`)

@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Cluster, HostFile } from './host-file.ts'
+import { type Cluster, type HostFile, PLAIN_HOST } from './host-file.ts'
 import { systemFiles, withBootstrap } from './system-files.ts'
 
 function filesOf(cluster: Partial<Cluster>, more: Partial<HostFile> = {}) {
-  const host = { name: 'a', nodeId: 4, rack: null }
+  const host = { ...PLAIN_HOST, name: 'a', nodeId: 4, rack: null }
   const files = systemFiles({
     cluster: {
-      format: 1,
+      format: 2,
+      brokerUser: 'broker',
+      history: [],
+      origin: null,
       id: 'ours',
       hosts: [host],
       etcdMembers: ['a', 'b'],
@@ -25,7 +28,7 @@ function filesOf(cluster: Partial<Cluster>, more: Partial<HostFile> = {}) {
   return Object.fromEntries(files.map(({ path, text, reader }) => [path, [reader, text] as const]))
 }
 
-const PROPERTIES = `# You may edit this file. Afterwards, run: systemctl restart ottla
+const PROPERTIES = `# Change these settings with "ottla setup update", so that added and replaced hosts get them too.
 node.id=4
 advertised.listeners=SASL_SSL://a:9093
 metadata.store=etcds://a:2379,b:2379/ottla?ca=/etc/ottla/ca.pem&cert=/etc/ottla/broker.pem&key=/etc/ottla/broker.pem
@@ -99,7 +102,7 @@ test("a host with PostgreSQL gets the database's files, and none of etcd", () =>
     url: 'postgres://db',
     files: { 'password-file': '1', sslrootcert: '2', sslcert: '3', sslkey: '4' },
   }
-  const files = filesOf({ postgres, etcdMembers: [] }, { host: { name: 'a', nodeId: 4, rack: 'x' } })
+  const files = filesOf({ postgres, etcdMembers: [] }, { host: { ...PLAIN_HOST, name: 'a', nodeId: 4, rack: 'x' } })
   assert.deepEqual(
     ['password', 'ca.pem', 'client.pem', 'client.key'].map((name) => files[`/etc/ottla/db-${name}`]!.join()),
     ['ottla,1', 'ottla,2', 'ottla,3', 'ottla,4'],

@@ -1,11 +1,17 @@
 /** The files that a host gets. docs/operate/manual-setup.md explains them, and a test compares the two. */
-import { propertiesText } from '@ottla/base'
+import { parseJaas, parseProperties, propertiesText } from '@ottla/base'
 import { type Certificates, DATABASE_FILES, type HostFile, PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
+import type { Login } from './machine.ts'
+import type { ServiceName } from './services.ts'
 
 export const MARKER = `${SETTINGS_DIRECTORY}/setup.id`
+export const BROKER_SETTINGS = `${SETTINGS_DIRECTORY}/server.properties`
 export const ETCD_SETTINGS = '/etc/default/etcd'
-const ETCD_DIRECTORY = '/etc/etcd'
+export const ETCD_DIRECTORY = '/etc/etcd'
 export const ETCD_DATA = '/var/lib/etcd/ottla'
+export const BROKER_LOGIN = 'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config'
+/** These depend on the moment at which a member joins, and not on the description. */
+export const BOOTSTRAP_VARIABLE = /^\s*ETCD_INITIAL_CLUSTER(_STATE)?=/
 
 export interface SystemFile {
   readonly path: string
@@ -14,6 +20,10 @@ export interface SystemFile {
   readonly reader: 'ottla' | 'etcd' | null
   /** For a host's certificate, the file of the CA that must have issued it. */
   readonly caPath?: string
+  /** The parts in which hand edits and changes are merged. By default, the file is one part. */
+  readonly parts?: 'settings' | 'users' | 'certificates'
+  /** The service that reads the file only when it starts. */
+  readonly restarts?: ServiceName
 }
 
 /** How an etcd member without data starts. A member with data ignores these settings. */
@@ -51,15 +61,17 @@ export function systemFiles(file: HostFile): SystemFile[] {
     text,
     reader: 'ottla',
   })
-  const users = Object.entries(cluster.passwords).map(([name, text]) => `SCRAM-SHA-256=[name=${name},password=${text}]`)
+  const quoted = (text: string): string => (/^\w+$/.test(text) ? text : `"${text}"`)
+  const user = (name: string, password: string) => `SCRAM-SHA-256=[name=${quoted(name)},password=${quoted(password)}]`
+  const users = [user('admin', cluster.passwords.admin), user(cluster.brokerUser, cluster.passwords.broker)]
   const options = `--http 0.0.0.0:${PORTS.metrics} --add-scram ${SETTINGS_DIRECTORY}/users.scram`
   return [
     { path: MARKER, text: markerText(file), reader: null },
     ...certificateFiles(listener, { reader: 'ottla', prefix: `${SETTINGS_DIRECTORY}/` }),
     ...(etcd === null ? [] : certificateFiles(etcd, { reader: 'ottla', prefix: `${SETTINGS_DIRECTORY}/etcd-` })),
     ...Object.entries(cluster.postgres?.files ?? {}).map(([option, text]) => ofBroker(DATABASE_FILES[option]!, text)),
-    ofBroker('users.scram', textOf(users)),
-    ofBroker('server.properties', serverProperties(file)),
+    { ...ofBroker('users.scram', textOf(users)), parts: 'users' },
+    { path: BROKER_SETTINGS, text: serverProperties(file), reader: 'ottla', parts: 'settings', restarts: 'ottla' },
     {
       path: '/etc/systemd/system/ottla.service.d/override.conf',
       text: textOf(['[Service]', `Environment="OTTLA_OPTIONS=${options}"`]),
@@ -69,11 +81,28 @@ export function systemFiles(file: HostFile): SystemFile[] {
   ]
 }
 
-export function serverProperties({ cluster, host }: Pick<HostFile, 'cluster' | 'host'>): string {
+export function serverProperties(file: Pick<HostFile, 'cluster' | 'host'>): string {
+  const settings = settingsIn(textOf([...file.cluster.settings, ...file.host.settings]))
+  const text = propertiesText({ ...ownSettings(file), ...Object.fromEntries(settings) })
+  return `# Change these settings with "ottla setup update", so that added and replaced hosts get them too.\n${text}`
+}
+
+export function settingsIn(text: string): Map<string, string> {
+  return new Map(parseProperties(text).map(({ key, value }) => [key, value]))
+}
+
+/** Returns the user and the password in a value of BROKER_LOGIN, or null if it has none. */
+export function loginIn(value: string | undefined): Login | null {
+  const { username, password } = Object.fromEntries(parseJaas(value ?? '')?.options ?? [])
+  return username && password ? { mechanism: 'SCRAM-SHA-256', username, password } : null
+}
+
+/** The settings that the installation makes itself. */
+export function ownSettings({ cluster, host }: Pick<HostFile, 'cluster' | 'host'>): Record<string, string> {
   const prefix = `${SETTINGS_DIRECTORY}/${cluster.hasCompanyCa ? 'etcd-' : ''}`
   const endpoints = cluster.etcdMembers.map((name) => `${name}:${PORTS.etcdClients}`)
   const etcdUrl = `etcds://${endpoints}/ottla?ca=${prefix}ca.pem&cert=${prefix}broker.pem&key=${prefix}broker.pem`
-  const own = propertiesText({
+  return {
     'node.id': `${host.nodeId}`,
     ...(host.rack !== null && { 'broker.rack': host.rack }),
     'advertised.listeners': `SASL_SSL://${host.name}:${PORTS.clients}`,
@@ -87,16 +116,21 @@ export function serverProperties({ cluster, host }: Pick<HostFile, 'cluster' | '
     'ssl.truststore.location': `${SETTINGS_DIRECTORY}/ca.pem`,
     'sasl.enabled.mechanisms': 'SCRAM-SHA-256',
     'sasl.mechanism.inter.broker.protocol': 'SCRAM-SHA-256',
-    'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config': `ScramLoginModule required username="broker" password="${cluster.passwords.broker}";`,
+    [BROKER_LOGIN]: `ScramLoginModule required username="${cluster.brokerUser}" password="${cluster.passwords.broker}";`,
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:admin',
-  })
-  return `# You may edit this file. Afterwards, run: systemctl restart ottla\n${own}${textOf(cluster.settings)}`
+    ...(host.outside !== null && {
+      listeners: `SASL_SSL://:${PORTS.clients},OUTSIDE://:${PORTS.outside}`,
+      'advertised.listeners': `SASL_SSL://${host.name}:${PORTS.clients},OUTSIDE://${host.outside.name}:${host.outside.port}`,
+      'listener.security.protocol.map': 'SASL_SSL:SASL_SSL,OUTSIDE:SASL_SSL',
+      'inter.broker.listener.shared': 'true',
+    }),
+  }
 }
 
 /** Sets the bootstrap variables in etcd's settings, and keeps the other lines. */
 export function withBootstrap(settings: string, { state, members }: EtcdBootstrap): string {
-  const others = settings.split('\n').filter((line) => !/^\s*ETCD_INITIAL_CLUSTER(_STATE)?=/.test(line))
+  const others = settings.split('\n').filter((line) => !BOOTSTRAP_VARIABLE.test(line))
   const own = [`ETCD_INITIAL_CLUSTER=${members}`, `ETCD_INITIAL_CLUSTER_STATE=${state}`]
   return textOf([others.join('\n').trimEnd(), ...own])
 }
@@ -123,7 +157,13 @@ function etcdFiles(file: HostFile): SystemFile[] {
   ])
   return [
     ...certificateFiles(file.etcd ?? file.listener, { reader: 'etcd', prefix: `${ETCD_DIRECTORY}/` }),
-    { path: ETCD_SETTINGS, text: withBootstrap(settings, firstBootstrap(file)), reader: null },
+    {
+      path: ETCD_SETTINGS,
+      text: withBootstrap(settings, firstBootstrap(file)),
+      reader: null,
+      parts: 'settings',
+      restarts: 'etcd',
+    },
   ]
 }
 
@@ -133,7 +173,7 @@ function certificateFiles(
 ): SystemFile[] {
   const caPath = `${prefix}ca.pem`
   return [
-    { path: caPath, text: ca, reader },
+    { path: caPath, text: ca, reader, parts: 'certificates', ...(reader === 'etcd' && { restarts: reader }) },
     { path: `${prefix}broker.pem`, text: identity, reader, caPath },
   ]
 }

@@ -2,15 +2,15 @@
 import { join } from 'node:path'
 import { assert } from '@ottla/base'
 import * as setup from '@ottla/setup'
-import { parsePair, UsageError } from '../arguments/arguments.ts'
+import { UsageError } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { table } from '../output/output.ts'
+import { type DescriptionOptions, describedBy } from './setup-update.ts'
 
-export interface CreateOptions extends Omit<setup.ClusterOptions, 'set'> {
+export interface CreateOptions extends Omit<setup.ClusterOptions, keyof DescriptionOptions>, DescriptionOptions {
   readonly hosts?: string
   readonly addHosts?: string
   readonly renew?: boolean
-  readonly set?: readonly string[]
 }
 
 export async function create(context: CommandContext, path: string, options: CreateOptions): Promise<void> {
@@ -30,8 +30,9 @@ export async function create(context: CommandContext, path: string, options: Cre
   if (options.hosts !== undefined) await print(context, `Then connect with: ottla cluster --command-config ${admin}\n`)
 }
 
-function filesOf(directory: setup.OperatorDirectory, { set = [], ...options }: CreateOptions) {
-  if (options.hosts !== undefined) return directory.create(options.hosts, { ...options, set: set.map(parsePair) })
+function filesOf(directory: setup.OperatorDirectory, given: CreateOptions) {
+  const options = { ...given, ...describedBy(given) }
+  if (options.hosts !== undefined) return directory.create(options.hosts, options)
   if (options.addHosts !== undefined) return directory.addHosts(options.addHosts, options)
   if (options.renew === true) return directory.renew(options)
   throw new UsageError('Pass --hosts for a new cluster, or --add-hosts or --renew for an existing one')

@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { withProperty } from '@ottla/base/testing/with-property.ts'
 import { DAY_MS } from '@ottla/base/time'
-import { describeCluster } from '@ottla/client/admin'
-import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
-import { CLUSTER_ID, type FakeSite, NAMES, siteWith } from '@ottla/setup/testing/fake-hosts.ts'
+import { type FakeSite, NAMES, siteWith } from '@ottla/setup/testing/fake-hosts.ts'
 import { type SetupRun, setupOn } from '../testing/setup-fixture.ts'
 
 const POSTGRES = { postgres: 'postgres://me@db/app' }
 const FILES = `FILE                                               OWNER       MODE
 /etc/ottla/setup.id                                root:root   644
+/etc/ottla/setup.json                              root:root   600
 /etc/ottla/ca.pem                                  root:ottla  640
 /etc/ottla/broker.pem                              root:ottla  640
 /etc/ottla/users.scram                             root:ottla  640
@@ -113,24 +111,10 @@ test('input is read up to 4 MiB', async () => {
     while (++mebibytes < 10) yield ' '.repeat(2 ** 20)
   }
   const { code, text } = await install(await siteWith([]), '', { input: input() })
-  assert.match(text, /^ottla: standard input is not a complete host file/)
+  assert.match(text, /^ottla: Cannot read standard input: it has more than 4 MiB/)
   assert.deepEqual([code, mebibytes], [2, 5])
 })
 
-test('the running brokers say whether the data on a host is of their cluster', async (t) => {
-  const site = await siteWith(['kafka2'], POSTGRES)
-  await onTwoBrokers(async ({ client }) => {
-    site.boot('kafka2').files.set(CLUSTER_ID, (await describeCluster(client)).clusterId!)
-    assert.match((await install(site)).text, /Cannot ask the other brokers.*\n.*cluster.id has data/)
-    const openClient = async () => withProperty(client, Symbol.asyncDispose, async () => {})
-    const stop = new AbortController()
-    const interrupted = { signal: stop.signal, openClient: () => openClient().finally(() => stop.abort()) }
-    assert.match((await install(site, '', interrupted)).text, /Cannot ask the other brokers.*abort/)
-    await outputOf(site, '', { openClient })
-  })(t)
-})
-
 test('output that cannot be written fails the command', async () => {
-  for (const failsAt of [/^FILE/, /^etcd/, /^Install/])
-    assert.equal((await install(await siteWith([]), '', { failsAt })).code, 1)
+  for (const failsAt of [/^FILE/, /^etcd/]) assert.equal((await install(await siteWith([]), '', { failsAt })).code, 1)
 })

@@ -53,7 +53,7 @@ function hasCa({ disk }: CommandContext, path: string, ca: string): boolean {
   return disk.exists(path) && certificatesIn(decodeAscii(disk.readFile(path))) === ca
 }
 
-async function passwordIn({ streams }: CommandContext, path: string): Promise<string> {
+export async function passwordIn({ streams }: CommandContext, path: string): Promise<string> {
   const [line = ''] = decodeText(await streams.wholeFile(path), path).split(/\r?\n/)
   if (line === '') throw new UsageError(`The first line of ${path} is empty: expected the password`)
   return line

@@ -5,11 +5,24 @@ import { collect, type Runner } from './command-options.ts'
 const CREATE_HELP = `
 DIRECTORY gets a certificate authority, admin.properties for your own commands, and a file HOST.host for each host.
 Install that file on its host with "ottla setup install". Keep the directory, and keep it secret.
-No file is overwritten: --renew moves the earlier host files to DIRECTORY/replaced. See docs/operate/production.md.`
+Make later changes with "ottla setup update". Earlier files are kept in DIRECTORY/replaced. See docs/operate/production.md.`
+
+const UPDATE_HELP = `
+Changes the description in DIRECTORY, and writes new host files. The change reaches a host when you install its file.
+Without options, it completes an interrupted change. See docs/operate/change-hosts.md.`
+
+const NAMES = [
+  '--names <host=name,...>',
+  "all further names and addresses in a host's certificate; may be repeated",
+] as const
+const OUTSIDE = [
+  '--outside <host=name[:port]>',
+  "a host's address for clients in another network; may be repeated",
+] as const
 
 const INSTALL_HELP = `
 Checks the host, writes the certificates and settings, and starts etcd and the broker. It needs root and systemd.
-On an installed host, it only renews the certificates, if FILE has newer ones. It never deletes data.
+On an installed host, it applies what has changed, keeps hand edits, and says if a restart is needed. It never deletes data.
 FILE may be - for standard input. See docs/operate/production.md.`
 
 export function addSetup(program: Command, run: Runner): void {
@@ -23,6 +36,8 @@ export function addSetup(program: Command, run: Runner): void {
     .addOption(ofNewCluster('--postgres <url>', 'store the metadata in PostgreSQL; the files in the URL are local'))
     .option('--certificates <directory>', "use your own CA's ca.pem, and HOST.pem or HOST.crt and HOST.key")
     .addOption(ofNewCluster('--set <name=value>', 'further broker setting; may be repeated').argParser(collect))
+    .addOption(new Option(...NAMES).argParser(collect).conflicts('renew'))
+    .addOption(new Option(...OUTSIDE).argParser(collect).conflicts('renew'))
     .option('--add-hosts <host,...>', 'add hosts to the cluster in the directory')
     .addOption(new Option('--renew', 'give all hosts new certificates').conflicts(['addHosts', 'racks']))
     .addHelpText('after', CREATE_HELP)
@@ -30,9 +45,28 @@ export function addSetup(program: Command, run: Runner): void {
       run(async (context) => (await import('../commands/setup-create.ts')).create(context, directory, options)),
     )
   setup
+    .command('update <directory>')
+    .description("change the settings, names or hosts in a cluster's directory, on your own machine")
+    .option('--set <name=value>', 'set a broker setting; may be repeated', collect)
+    .option('--unset <name>', 'remove a broker setting; may be repeated', collect)
+    .option('--import <file>', "take the settings of a file, such as a host's server.properties; - for standard input")
+    .option('--host <host>', 'apply --set, --unset and --import only to this host')
+    .option(...NAMES, collect)
+    .option(...OUTSIDE, collect)
+    .option('--replace-host <old=new>', 'give the place of a dead machine to one with another name or address')
+    .option('--remove-hosts <host,...>', 'forget hosts that you have decommissioned')
+    .option('--admin-password-file <file>', 'record the password that you have given the user admin')
+    .option('--postgres <url>', "change the database's URL, or the files in it")
+    .option('--certificates <directory>', 'take new certificates of your own CA')
+    .addHelpText('after', UPDATE_HELP)
+    .action((directory, options) =>
+      run(async (context) => (await import('../commands/setup-update.ts')).update(context, directory, options)),
+    )
+  setup
     .command('install <file>')
     .description('install a host file on this machine, and start the broker')
     .option('--replace', 'take the place of a dead machine, also in etcd, and wait until all replicas are in sync')
+    .option('--force', 'install a file that is older, overwrites hand edits, or differs from the running brokers')
     .option('--dry-run', 'only check the host, and show the files without their secrets')
     .addOption(new Option('--root <directory>', 'only write the files, below this directory').conflicts('replace'))
     .addHelpText('after', INSTALL_HELP)

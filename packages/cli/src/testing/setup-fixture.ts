@@ -33,6 +33,7 @@ export async function setupOn(host: FakeHost, line: string, { input = [], failsA
     disk: new MemoryDisk(),
     signal: new AbortController().signal,
     openClient: () => Promise.reject(new Error('No broker answers')),
+    askBroker: host.askBroker,
     openMachine: async () => host,
     ...more,
   })

@@ -13,9 +13,10 @@ import { type HostFile, parseHostFile } from '../host-file.ts'
 import type { HostReport } from '../host-status.ts'
 import { planInstallation } from '../install-plan.ts'
 import { install } from '../installation.ts'
-import type { Machine, Permissions, Target } from '../machine.ts'
+import type { AskBroker, Login, Machine, Permissions, Target } from '../machine.ts'
 import type { ClusterOptions } from '../new-cluster.ts'
 import { OperatorDirectory } from '../operator-directory.ts'
+import { BROKER_SETTINGS, settingsIn } from '../system-files.ts'
 
 interface Member {
   readonly id: bigint
@@ -76,6 +77,12 @@ export class FakeSite {
   readonly amnesiacs: string[] = []
   /** Ids that the other members still see, although no host of that name runs them. */
   readonly aliveElsewhere = new Set<bigint>()
+  /** The passwords of the cluster's users. The first broker that joins adds those of its file. */
+  readonly users = new Map<string, string>()
+  /** The host of each broker that has ever joined. */
+  readonly brokers = new Map<number, string>()
+  /** The ports that a firewall closes between the hosts. */
+  readonly closedPorts = new Set<number>()
   #nextId = FIRST_ID + 100n
 
   constructor(names = NAMES) {
@@ -108,7 +115,8 @@ export class FakeSite {
       signal: new AbortController().signal,
       print: async (text) => warn(await text),
       warn,
-      clusterIdAt: () => Promise.reject(new Error('No broker answers')),
+      isForced: false,
+      askBroker: this.host(name).askBroker,
       ...more,
     }
   }
@@ -166,8 +174,39 @@ export class FakeSite {
   publish(): void {
     for (const member of this.hasQuorum ? this.running : [])
       Object.assign(member, { name: member.host, hasServed: true })
-    for (const { services, files } of this.hasQuorum || this.members.length === 0 ? this.hosts.values() : [])
-      if (services.ottla.isRunning) files.set(CLUSTER_ID, 'ours\n')
+    for (const [name, host] of this.hasQuorum || this.members.length === 0 ? this.hosts : []) {
+      if (!host.services.ottla.isRunning) continue
+      host.files.set(CLUSTER_ID, 'ours\n')
+      for (const id of host.brokerIds) this.brokers.set(id, name)
+      const users = this.users.size > 0 ? '' : host.read('/etc/ottla/users.scram')!
+      for (const [, user, password] of users.matchAll(/name="?(.*?)"?,password="?(.*?)"?\]/g))
+        this.users.set(user!, password!)
+    }
+  }
+
+  answerOfBroker(
+    address: string,
+    { from, login, withSettings }: { from: string; login: Login; withSettings?: boolean },
+  ): Awaited<ReturnType<AskBroker>> {
+    const [name, port] = address.replace('127.0.0.1', from).split(':') as [string, string]
+    const peer = this.hosts.get(name)
+    if (!peer?.brokerIds.length || (name !== from && this.closedPorts.has(Number(port))))
+      return { type: 'unreachable', reason: 'connection refused' }
+    if (this.users.get(login.username) !== login.password) return { type: 'rejected', reason: 'invalid credentials' }
+    assert.ok(!withSettings || login.username === 'admin', 'Only admin may read the settings')
+    const brokers = Array.from(this.brokers, ([nodeId, host]) => ({
+      nodeId,
+      host,
+      port: 9093 + 10 * Math.floor(nodeId / 1000),
+      ...(!this.hosts.get(host)?.brokerIds.includes(nodeId) && { isFenced: true as const }),
+    }))
+    return { type: 'answered', clusterId: 'ours', brokers, settings: withSettings ? peer.settings : new Map() }
+  }
+
+  /** Restarts the brokers, which then read their settings. */
+  async restart(names: readonly string[] = NAMES): Promise<void> {
+    for (const name of names)
+      for (const action of ['stop', 'start']) await this.host(name).run('systemctl', [action, 'ottla'])
   }
 
   answerOfEtcd({ url, body }: OutgoingRequest): string {
@@ -201,6 +240,11 @@ function memberText({ id, name, host, hasServed }: Member): string {
 
 export class FakeHost implements Machine {
   isRoot = true
+  cores = 2
+  /** The settings with which the broker has started. */
+  settings = new Map<string, string>()
+  /** The address from which the machine connects, if that is not its first. */
+  source: string | null = null
   files = new Map([['/proc/self/mounts', '/dev/vdb /var/lib/ottla xfs rw 0 0\n']])
   readonly permissions = new Map<string, Permissions>()
   readonly services = {
@@ -213,6 +257,7 @@ export class FakeHost implements Machine {
   free = 2 ** 40
   /** The time at which the broker has copied its replicas. */
   inSyncAtMs = 0
+  copiedBytesPerMs = 0
   canStartBroker = true
   passwd = 'ottla:x:101:102::/:\netcd:x:103:104::/:'
   /** The answer of timedatectl. */
@@ -235,6 +280,7 @@ export class FakeHost implements Machine {
   readonly #name: string
   /** The broker's unit as systemd has loaded it. */
   #loaded: string | null = null
+  readonly #starts = { ottla: 0, etcd: 0 }
 
   constructor(site: FakeSite, name: string) {
     this.#site = site
@@ -244,6 +290,13 @@ export class FakeHost implements Machine {
   /** Everything that a refused command must leave as it is. */
   get state(): unknown {
     return structuredClone([this.files, this.permissions, this.services, this.#site.members])
+  }
+
+  /** The brokers that run here, and have joined. */
+  get brokerIds(): number[] {
+    if (!this.services.ottla.isRunning || this.read(CLUSTER_ID) === null) return []
+    const length = Number(this.settings.get('brokers.per.host') ?? 1)
+    return Array.from({ length }, (_, slot) => Number(this.settings.get('node.id')) + 1000 * slot)
   }
 
   get memberId(): bigint | null {
@@ -276,14 +329,21 @@ export class FakeHost implements Machine {
   rename(from: string, to: string): void {
     this.#site.change()
     this.files = new Map(
-      [...this.files].map(([path, text]) => [path.replace(`${normal(from)}/`, `${normal(to)}/`), text]),
+      [...this.files].map(([path, text]) => [
+        `${path}/`.replace(`${normal(from)}/`, `${normal(to)}/`).slice(0, -1),
+        text,
+      ]),
     )
   }
 
   freeBytes(path: string): number {
     const isMounted = /\/var\/lib\/ottla\/? /.test(this.read('/proc/self/mounts') ?? '')
-    assert.equal(path, isMounted ? '/var/lib/ottla' : '/var/lib', 'An existing path on the disk of the data')
-    return this.free
+    assert.equal(
+      path,
+      isMounted || this.read(CLUSTER_ID) !== null ? '/var/lib/ottla' : '/var/lib',
+      'An existing path on the disk of the data',
+    )
+    return this.free - this.copiedBytesPerMs * this.clock.monotonicMs()
   }
 
   async run(program: string, args: readonly string[]) {
@@ -291,13 +351,14 @@ export class FakeHost implements Machine {
     if (line === 'getent passwd ottla etcd') return { isOk: true, output: this.passwd }
     if (line === 'timedatectl show --property=NTPSynchronized --value') return { isOk: true, output: this.ntp }
     if (
-      !/^systemctl (daemon-reload|(show --property=LoadState,ActiveState|enable|stop|start( --no-block)?) (ottla|etcd))$/.test(
+      !/^systemctl (daemon-reload|(show --property=(LoadState,ActiveState|InvocationID)|enable|stop|start( --no-block)?) (ottla|etcd))$/.test(
         line,
       )
     )
       return { isOk: false, output: 'Unknown command' }
     const [action, name] = [args[0], args.at(-1) as 'ottla' | 'etcd']
     const service = this.services[name]
+    if (line.includes('InvocationID')) return { isOk: true, output: `InvocationID=${this.#starts[name]}` }
     if (action === 'show') {
       const lines = [
         `LoadState=${service.isInstalled ? 'loaded' : 'not-found'}`,
@@ -312,6 +373,8 @@ export class FakeHost implements Machine {
     if (action === 'stop') service.isRunning = false
     if (action === 'start' && !service.isRunning) {
       service.isRunning = name === 'etcd' || (this.canStartBroker && this.#loaded !== null)
+      this.#starts[name]++
+      if (name === 'ottla') this.settings = settingsIn(this.read(BROKER_SETTINGS)!)
       if (name === 'etcd' && this.read(WAL) === null)
         this.files.set(WAL, `${this.#site.join(this.#name, this.read('/etc/default/etcd')!)}`)
       this.#site.publish()
@@ -327,6 +390,12 @@ export class FakeHost implements Machine {
     return [`192.0.2.${this.#name.at(-1)}`]
   }
 
+  askBroker: AskBroker = async (address, how) => this.#site.answerOfBroker(address, { ...how, from: this.#name })
+
+  async sourceAddress(): Promise<string> {
+    return this.source ?? this.addresses()[0]!
+  }
+
   http = async (request: OutgoingRequest): Promise<HttpReply> => {
     const intercepted = this.intercept(request)
     if (intercepted !== undefined) return intercepted
@@ -335,6 +404,7 @@ export class FakeHost implements Machine {
     const peer = hostname === '127.0.0.1' ? this : site.hosts.get(hostname)
     const isEtcd = port.startsWith('23')
     if (peer?.services[isEtcd ? 'etcd' : 'ottla'].isRunning !== true) throw new Error('connection refused')
+    if (peer !== this && site.closedPorts.has(Number(port))) throw new Error('connection refused')
     if (port === '9093' && peer.read(CLUSTER_ID) === null) throw new Error('connection refused')
     if (isEtcd && peer.memberId === null) {
       // The etcd of Debian's package serves only its own machine, without TLS.

@@ -1,0 +1,37 @@
+/** Connects `ottla setup` to running brokers. */
+import { errorMessageOf } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { describeConfigs, listBrokers } from '@ottla/client/admin'
+import type { AskBroker } from '@ottla/setup'
+import type { CommandContext } from '../context.ts'
+
+const CONNECT_MS_MAX = 5_000
+const ANSWER_MS_MAX = 10_000
+
+export function askBrokerWith({ openClient, signal }: CommandContext): AskBroker {
+  return async (address, { login, tls, withSettings = false }) => {
+    try {
+      const bounds = { connectTimeoutMs: CONNECT_MS_MAX, requestTimeoutMs: ANSWER_MS_MAX, waitForBrokersMs: 0 }
+      await using client = await openClient(address, { sasl: login, tls, ...bounds })
+      const brokers = await listBrokers(client, signal)
+      const asked =
+        brokers.find(({ host, port }) => `${host}:${port}` === address) ?? brokers.find(({ isFenced }) => !isFenced)
+      const settings = withSettings ? await fileSettingsOf(client, { nodeId: asked!.nodeId, signal }) : new Map()
+      return { type: 'answered', clusterId: client.metadata.clusterId, brokers, settings }
+    } catch (error) {
+      signal.throwIfAborted()
+      return {
+        type: (error as Error).name === 'AuthenticationError' ? 'rejected' : 'unreachable',
+        reason: errorMessageOf(error),
+      }
+    }
+  }
+}
+
+async function fileSettingsOf(client: Client, { nodeId, signal }: { nodeId: number; signal: AbortSignal }) {
+  const resource = { type: 'broker', name: `${nodeId}` } as const
+  const [description] = await describeConfigs(client, [resource], { signal, timeoutMs: ANSWER_MS_MAX })
+  if (description!.error !== null) throw description!.error
+  const entries = description!.entries.filter(({ source, value }) => source === 'static-broker' && value !== null)
+  return new Map(entries.map(({ name, value }) => [name, value!]))
+}

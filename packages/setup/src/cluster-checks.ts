@@ -1,0 +1,167 @@
+/** The checks of `ottla setup install` against the brokers that run on other hosts. None of them changes anything. */
+import { listed } from '@ottla/base'
+import type { ClientTls } from '@ottla/base/tls'
+import { HOST_ID_STEP } from '@ottla/config'
+import { AGREED_SETTINGS, comparable, isFixed, OF_ONE_HOST } from './broker-settings.ts'
+import { certificatesIn, tlsOf } from './certificates.ts'
+import { RESPONSE_MS_MAX } from './etcd-members.ts'
+import { brokerSettingsIn, type FileChange } from './file-changes.ts'
+import { DATA, othersOf } from './host-checks.ts'
+import { PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
+import type { AskBroker, BrokerView, Login, Target } from './machine.ts'
+import { BROKER_LOGIN, loginIn, serverProperties, settingsIn } from './system-files.ts'
+
+/** By the name of the host. */
+type Answers = ReadonlyMap<string, Awaited<ReturnType<AskBroker>>>
+
+/** A broker of a new cluster may listen just before it knows its first users. */
+const LOGIN_ATTEMPTS_MAX = 3
+const LOGIN_BACKOFF_MS = 1_000
+const IMPORTING = 'ssh HOST sudo cat /etc/ottla/server.properties | ottla setup update DIRECTORY --import -'
+const IF_STALE = `Install the newest file. If the hosts were edited by hand, bring their settings into the directory: ${IMPORTING}`
+
+/** Trusts the file's CA, and any that the operator has put on the host. */
+export function brokerTls({ machine, file }: Target): ClientTls {
+  const own = certificatesIn(machine.read(`${SETTINGS_DIRECTORY}/ca.pem`) ?? '')
+  return tlsOf({ ...file.listener, ca: own === file.listener.ca ? own : file.listener.ca + own })
+}
+
+/** Authenticates to the other hosts as this host's broker will. Asks nobody if the operator has removed that login. */
+export async function askOthers(target: Target, changes: readonly FileChange[]): Promise<Answers> {
+  const login = loginIn(settingsIn(brokerSettingsIn(changes).text).get(BROKER_LOGIN))
+  return login === null ? new Map() : await ask(target, { login, hosts: othersOf(target.file) })
+}
+
+/** Throws if the file gives an installed host a login that the running brokers reject. */
+export async function checkNewLogin(target: Target, changes: readonly FileChange[]): Promise<void> {
+  if (brokerSettingsIn(changes).changed?.includes(BROKER_LOGIN)) checkAccepted(await askOthers(target, changes))
+}
+
+/** Throws unless a broker with these files would work with the running ones. In a new cluster, none runs yet. */
+export async function checkCluster(
+  target: Target,
+  { changes, answers }: { readonly changes: readonly FileChange[]; readonly answers: Answers },
+): Promise<void> {
+  checkAccepted(answers)
+  const views = viewsIn(answers)
+  if (views.size === 0) return await checkNoneRuns(target, changes)
+  const own = settingsIn(brokerSettingsIn(changes).text)
+  const problems = [...missingBrokers(target, { own, views }), ...(await differences(target, { own, views }))]
+  if (problems.length === 0) return
+  if (!target.isForced) throw new Error(`${problems.join('\n')}\nTo install this file anyway, add --force`)
+  for (const problem of problems) target.warn(`Warning: ${problem}\n`)
+}
+
+async function ask(
+  target: Target,
+  { hosts, ...how }: { hosts: readonly string[]; login: Login; withSettings?: boolean },
+): Promise<Answers> {
+  const { askBroker, machine, signal } = target
+  const tls = brokerTls(target)
+  for (let attempt = 1; ; attempt++) {
+    const asking = hosts.map(
+      async (name) => [name, await askBroker(`${name}:${PORTS.clients}`, { ...how, tls })] as const,
+    )
+    const answers = new Map(await Promise.all(asking))
+    if (rejectionIn(answers) === null || attempt === LOGIN_ATTEMPTS_MAX) return answers
+    await machine.timers.sleep(LOGIN_BACKOFF_MS, { signal })
+  }
+}
+
+function viewsIn(answers: Answers): Map<string, BrokerView> {
+  return new Map([...answers].flatMap(([name, answer]) => (answer.type === 'answered' ? [[name, answer]] : [])))
+}
+
+/** The users are the cluster's, so one broker that accepts a login outweighs one with stale metadata. */
+function rejectionIn(answers: Answers): string | null {
+  for (const answer of viewsIn(answers).size > 0 ? [] : answers.values())
+    if (answer.type === 'rejected') return answer.reason
+  return null
+}
+
+function checkAccepted(answers: Answers): void {
+  const reason = rejectionIn(answers)
+  if (reason !== null)
+    throw new Error(`The running brokers reject the brokers' password in this file (${reason}). ${IF_STALE}`)
+}
+
+/** A broker that joins without reaching the others would stall its partitions. The metrics port may show that they run. */
+async function checkNoneRuns(target: Target, changes: readonly FileChange[]): Promise<void> {
+  const { machine, file } = target
+  const isReady = (name: string) =>
+    machine.http({ url: new URL(`http://${name}:${PORTS.metrics}/ready`), timeoutMs: RESPONSE_MS_MAX }).then(
+      ({ status }) => status === 200,
+      () => false,
+    )
+  const others = othersOf(file)
+  const states = await Promise.all(others.map(isReady))
+  const ready = others.find((_, index) => states[index])
+  if (ready === undefined) return
+  // That broker may have started since the first question.
+  const answers = await askOthers(target, changes)
+  const answer = answers.get(ready)
+  if (viewsIn(answers).size > 0 || rejectionIn(answers) !== null)
+    return await checkCluster(target, { changes, answers })
+  if (answer?.type !== 'unreachable') return
+  throw new Error(`A broker runs on ${ready}, but ${unreachableText(PORTS.clients, answer.reason)}`)
+}
+
+export function unreachableText(port: number, reason: string): string {
+  return `this host cannot connect to it (${reason}). Check that port ${port} is open between the hosts`
+}
+
+interface Compared {
+  readonly own: ReadonlyMap<string, string>
+  readonly views: ReadonlyMap<string, BrokerView>
+}
+
+/** A further broker whose directory is on the disk starts despite a lower setting. */
+function missingBrokers({ machine, file }: Target, { own, views }: Compared): string[] {
+  const count = Number(own.get('brokers.per.host') ?? 1)
+  const registered = new Set(views.values().flatMap(({ brokers }) => brokers.map(({ nodeId }) => nodeId)))
+  const missing = [...registered].filter(
+    (id) =>
+      id % HOST_ID_STEP === file.host.nodeId &&
+      id > count * HOST_ID_STEP &&
+      !machine.list(DATA).includes(`broker.${id}`),
+  )
+  if (missing.length === 0) return []
+  const needed = Math.ceil(Math.max(...missing) / HOST_ID_STEP)
+  return [
+    `The cluster expects broker ${listed(missing.map(String))} on this host, but this file has brokers.per.host=${count}. Run: ottla setup update DIRECTORY --host ${file.host.name} --set brokers.per.host=${needed}`,
+  ]
+}
+
+/** A value that the directory has had before is no difference: the rollout of its change has not reached that broker. */
+async function differences(target: Target, { own, views }: Compared): Promise<string[]> {
+  const { cluster, host } = target.file
+  const login = { mechanism: 'SCRAM-SHA-256', username: 'admin', password: cluster.passwords.admin } as const
+  const answers = await ask(target, { login, hosts: [...views.keys()], withSettings: true })
+  const running = [...viewsIn(answers).values()].map(({ settings }) => settings)
+  if (running.length === 0) {
+    const [reason] = answers.values().flatMap((answer) => (answer.type === 'answered' ? [] : [answer.reason]))
+    return [
+      `Cannot read the settings of the running brokers as the user admin (${reason}). If its password has changed, run: ottla setup update DIRECTORY --admin-password-file FILE`,
+    ]
+  }
+  const earlier = cluster.history.flatMap(({ earlierSettings: settings }) =>
+    settings === null ? [] : [settingsIn(serverProperties({ cluster: { ...cluster, settings }, host }))],
+  )
+  const isKnown = (name: string): boolean =>
+    running.some((theirs) =>
+      [own, ...earlier].some((ours) => comparable(name, ours.get(name)) === comparable(name, theirs.get(name))),
+    )
+  const valueText = (name: string, settings: Compared['own']) =>
+    settings.has(name) ? `${name}=${settings.get(name)}` : `no ${name}`
+  const isOfOneHost = (name: string) =>
+    OF_ONE_HOST.includes(name) || cluster.hosts.some(({ settings }) => settingsIn(settings.join('\n')).has(name))
+  const lacking = [...running[0]!.keys()].filter(
+    (name) => !AGREED_SETTINGS.includes(name) && !isFixed(name, target.file) && !isOfOneHost(name) && !isKnown(name),
+  )
+  if (lacking.length > 0)
+    target.warn(`Warning: The running brokers have other values of ${listed(lacking)} than this file. ${IF_STALE}\n`)
+  const lines = AGREED_SETTINGS.filter((name) => !isKnown(name)).map(
+    (name) => `The running brokers have ${valueText(name, running[0]!)}, but this file has ${valueText(name, own)}`,
+  )
+  return lines.length === 0 ? [] : [`${lines.join('\n')}\n${IF_STALE}`]
+}
