@@ -1,13 +1,12 @@
 /**
- * The intended differences from Apache Kafka. docs/reference/protocol-differences.md explains each difference under its
- * `reason`. The test fails if it finds a difference that is not listed here, or if a listed difference no longer
- * occurs.
+ * The intended differences from Apache Kafka. A page of differences explains each under its `reason`. The test fails if
+ * it finds a difference that is not listed here, or if a listed difference no longer occurs.
  */
 import { OWN_SETTINGS } from '@ottla/config/testing/own-settings.ts'
 import type { Difference } from './compare.ts'
 
 export interface IntendedDifference {
-  /** The title of a section of docs/reference/protocol-differences.md. */
+  /** The title of a section of docs/reference/protocol-differences.md or packages/broker/differences.md. */
   readonly reason: string
   /** Default: all APIs. */
   readonly api?: string

@@ -20,7 +20,7 @@ import { SCENARIOS, versionsOf } from './scenarios/index.ts'
 import { isInTable } from './scenarios/rights.ts'
 import { type ServedVersions, servedByBoth, versionsTested } from './version-coverage.ts'
 
-const DIFFERENCES = new URL('../../../docs/reference/protocol-differences.md', import.meta.url)
+const DIFFERENCES = ['docs/reference/protocol-differences.md', 'packages/broker/differences.md']
 const HANDLERS = new URL('../../../packages/broker/src/handlers/', import.meta.url)
 /**
  * This case cannot be tested on a single broker, because Kafka would unregister the broker that handles the request.
@@ -120,8 +120,9 @@ describe('consistency of the Kafka comparison scenarios', () => {
     assert.deepEqual(others, [])
   })
 
-  test('each intended difference is explained in docs/reference/protocol-differences.md', () => {
-    const headings = [...readFileSync(DIFFERENCES, 'utf8').matchAll(/^### (.*)$/gm)].map(([, title]) => title)
+  test('each intended difference is explained on one of the pages of differences', () => {
+    const pages = DIFFERENCES.map((page) => readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8'))
+    const headings = [...pages.join('').matchAll(/^### (.*)$/gm)].map(([, title]) => title)
     const reasons = new Set(INTENDED_DIFFERENCES.map(({ reason }) => reason))
     assert.deepEqual(
       [...reasons].filter((reason) => !headings.includes(reason)),

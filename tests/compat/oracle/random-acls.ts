@@ -57,7 +57,7 @@ const OPERATIONS: Readonly<Record<keyof typeof NAMES, readonly AclOperationName[
 
 /** The differences that do not concern access, by API. */
 const HARMLESS: Readonly<Record<string, (difference: Difference) => boolean>> = {
-  // docs/reference/protocol-differences.md explains these.
+  // docs/reference/protocol-differences.md and packages/broker/differences.md explain these.
   AlterShareGroupOffsets: ({ path, ottla }) => path.endsWith('topicId') && ottla === null,
   DescribeQuorum: ({ path }) => /(leaderEpoch|highWatermark|logEndOffset|Timestamp)$|\.listeners\[/.test(path),
   Fetch: ({ path }) => path.endsWith('nodeEndpoints'),
