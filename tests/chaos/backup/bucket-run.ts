@@ -43,7 +43,10 @@ async function start(stack: AsyncDisposableStack, { partitions = 6, hasLock = fa
       await Promise.all(Array.from({ length: Math.min(1000, records - done) }, send))
     }
   }
-  const commandOf = (line: string) => [OTTLA, 'backup', ...line.split(' '), '-b', broker.bootstrap]
+  const commandOf = (line: string) => {
+    const bootstrap = /^(create|restore) /.test(line) ? ['-b', broker.bootstrap] : []
+    return [OTTLA, 'backup', ...line.split(' '), ...bootstrap]
+  }
   const ottla = async (line: string, env: Record<string, string> = {}) => {
     const { output, errors } = await succeed(OTTLA, commandOf(line).slice(1), { env, timeoutMs: 300_000 })
     return `${output}${errors}`

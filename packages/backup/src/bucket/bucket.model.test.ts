@@ -113,6 +113,19 @@ async function shareBucket(walk: Walk): Promise<void> {
       ],
       'a late request arrives': () =>
         late.length > 0 && late.splice(walk.random.below(late.length), 1)[0]!().catch(() => {}),
+      'a run publishes while another one is about to remove': [
+        2,
+        async () => {
+          if (runs.size > 1) return false
+          for (const _ of [1, 2]) await start()
+          const [one, other] = [...runs].slice(-2) as [Run, Run]
+          await proceed(one, { until: /put manifests/ })
+          await proceed(other, { until: /list runs/ })
+          await proceed(other, { countMax: walk.random.below(8) })
+          await proceed(one, { until: /list runs/ })
+          return await proceed(other)
+        },
+      ],
       'a run is killed': withRun((run) => runs.delete(run)),
       'a day passes': [2, () => (bucket.nowMs += 24 * HOUR_MS)],
     },

@@ -46,6 +46,8 @@ export interface BucketPorts {
   readonly store: ObjectStore
   readonly timers: Pick<Timers, 'sleep' | 'after'>
   readonly signal: AbortSignal
+  /** Receives the cause of each pause, because missing credentials and a wrong endpoint look like an outage. */
+  readonly onRetry?: (error: Error) => void
 }
 
 export class BucketObjects {
@@ -111,11 +113,15 @@ export class BucketObjects {
   }
 
   #persist<Result>(request: (store: ObjectStore, signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    const { store, timers, signal } = this.ports
+    const { store, timers, signal, onRetry } = this.ports
     return retry(() => request(store, signal), {
       timers,
       signal,
-      canRetry: (error, failures) => hasFailed(error, 'unavailable') && failures < ATTEMPTS_MAX,
+      canRetry(error, failures) {
+        if (!hasFailed(error, 'unavailable') || failures === ATTEMPTS_MAX) return false
+        onRetry?.(error as Error)
+        return true
+      },
       backoffMs: (failures) => exponentialBackoffMs(failures, BACKOFF),
     })
   }

@@ -106,7 +106,8 @@ test('a restore from a bucket replaces a topic or offsets only with a directory 
 
 test('a changed object fails verify by name, and the next run does not share it', async (t) => {
   const { server, ottla, succeed } = await start(t)
-  await succeed('create')
+  server.failNext({ request: /list-type/, kind: 'refuse', status: 200 })
+  assert.match((await ottla('create')).err, /^Warning: Cannot list objects .*\. Retrying\n$/)
   const key = server.objects.keys().find((one) => one.includes('orders-0'))!
   server.fill([key], 'x'.repeat(server.objects.get(key)!.content.length))
   const problem = new RegExp(`s3://${BUCKET}/${key} is damaged: its checksum is wrong`)

@@ -160,13 +160,15 @@ export async function serve(context: CommandContext, path: string, options: Choi
 }
 
 /** Anything that looks like a URL is taken for one, so that a mistyped scheme does not become a local directory. */
-export async function openDestination({ signal }: CommandContext, text: string): Promise<Destination> {
+export async function openDestination(context: CommandContext, text: string): Promise<Destination> {
   const disk = new NodeDisk()
   if (!/^\w{2,}:\//.test(text)) return new BackupDirectory(disk, text)
   try {
     const location = parseObjectStore(text)
     if (location.type === 'directory') return new BackupDirectory(disk, location.path)
-    return new BackupBucket(text, { store: await openConfiguredObjects(text), disk, timers: systemTimers, signal })
+    const onRetry = (error: Error) => warn(context, `${error.message}. Retrying`)
+    const store = await openConfiguredObjects(text)
+    return new BackupBucket(text, { store, disk, timers: systemTimers, signal: context.signal, onRetry })
   } catch (error) {
     if (error instanceof ObjectStoreProblem) throw new UsageError(`Invalid destination: ${error.message}`)
     if (error instanceof ConfigError)
