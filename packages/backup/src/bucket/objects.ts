@@ -26,7 +26,7 @@ const KEYS = {
 export const TOMBSTONE = Buffer.from('This backup was abandoned or removed. Do not delete this object.\n')
 
 /** The pauses add up to about two minutes. The store also retries each request. */
-const ATTEMPTS_MAX = 10
+const REQUEST_ATTEMPTS_MAX = 10
 const BACKOFF = { firstMs: 500, maxMs: 30_000 }
 /** A name in a key has at most 200 characters. */
 const PARTITION_NAME_LENGTH_MAX = 180
@@ -118,7 +118,7 @@ export class BucketObjects {
       timers,
       signal,
       canRetry(error, failures) {
-        if (!hasFailed(error, 'unavailable') || failures === ATTEMPTS_MAX) return false
+        if (!hasFailed(error, 'unavailable') || failures === REQUEST_ATTEMPTS_MAX) return false
         onRetry?.(error as Error)
         return true
       },
