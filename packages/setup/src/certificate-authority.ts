@@ -1,7 +1,9 @@
 /** The CA that `ottla setup create` runs. */
+import { createPrivateKey } from 'node:crypto'
 import { DAY_MS } from '@ottla/base/time'
 import type { TlsIdentity } from '@ottla/base/tls'
 import * as x509 from '@ottla/base/tls/certificate-writer'
+import { allOf } from './certificates.ts'
 
 const AUTHORITY_DAYS = 3650
 const HOST_DAYS = 365
@@ -18,14 +20,19 @@ export function newAuthority(name: string, nowMs: number): TlsIdentity {
   })
 }
 
-/** Returns a new key and its certificate. The certificate is also for clients, because a host is one to etcd. */
+/**
+ * Returns a new key and its certificate. The certificate is also for clients, because a host is one to etcd. During a
+ * rotation, the issuer's `chain` has several CAs.
+ */
 export function issue(
   issuer: TlsIdentity,
   { host, names = [host], nowMs }: { host: string; names?: readonly string[]; nowMs: number },
 ): string {
+  const signingKey = createPrivateKey(issuer.key)
+  const own = allOf(issuer.chain).find((one) => one.checkPrivateKey(signingKey))
   const { key, chain } = x509.newIdentity({
     subject: { CN: host.slice(0, COMMON_NAME_LENGTH_MAX) },
-    issuer,
+    issuer: { ...issuer, chain: own?.toString() ?? issuer.chain },
     ...validity(nowMs, HOST_DAYS),
     extensions: (keyIds) => [
       x509.basicConstraints(false),

@@ -5,7 +5,7 @@ import { issued } from '@ottla/base/testing/certificates.ts'
 import { DAY_MS } from '@ottla/base/time'
 import { basicConstraints, newIdentity } from '@ottla/base/tls/certificate-writer'
 import { issue, newAuthority } from './certificate-authority.ts'
-import { caProblem, certificateProblem, certificatesIn, expiryOf } from './certificates.ts'
+import { caProblem, certificateProblem, certificatesIn, earlyCaOf, expiryOf } from './certificates.ts'
 import { nodeMachine } from './node-machine.ts'
 import { alone, ISSUING, identityOf, ROOT } from './testing/company.ts'
 
@@ -114,4 +114,14 @@ test('a file of CAs needs a root', () => {
 test('keys and comments are left out of the certificates of a file', () => {
   assert.equal(certificatesIn(`subject=a\n${GOOD.key}${GOOD.chain}# end`), GOOD.chain)
   assert.equal(expiryOf(issue(ROOT, { host: 'a', nowMs: Date.UTC(2030, 1, 3) })), '2031-02-03')
+})
+
+test('the CA that ends first is found, unless it outlasts the certificate', () => {
+  const nameOf = (identity: string, ca: string) => earlyCaOf({ ca, identity })?.name
+  const [short, long] = [issued('short', { ca: true, days: 10 }), issued('long', { ca: true, days: 900 })]
+  const below = (issuer: typeof short, days: number) =>
+    identityOf('a', { days: 100, issuer: issued('middle', { ca: true, issuer, days }) })
+  assert.equal(nameOf(below(long, 200), short.chain + long.chain), undefined)
+  assert.equal(nameOf(below(long, 20), long.chain), 'CN=middle')
+  assert.equal(nameOf(below(short, 20), long.chain + short.chain), 'CN=short')
 })

@@ -31,6 +31,27 @@ export function expiryOf(identity: string): string {
   return new X509Certificate(identity).validToDate.toISOString().slice(0, 'YYYY-MM-DD'.length)
 }
 
+/** Whether one of the CAs has signed a certificate of the chain. */
+export function isIssuedBy(chain: string, cas: string): boolean {
+  return allOf(chain).some((one) => issuersOf(one, allOf(cas)).length > 0)
+}
+
+/** Returns the CA that ends first among those that a host's certificate needs, if it ends before that certificate. */
+export function earlyCaOf({ ca, identity }: Certificates): { readonly name: string; readonly expiry: string } | null {
+  const [leaf, ...intermediates] = allOf(identity)
+  const candidates = [...intermediates, ...allOf(ca)]
+  const byEnd = (a: X509Certificate, b: X509Certificate) => +a.validToDate - +b.validToDate
+  const path = new Set([leaf!])
+  // Of a CA and its renewal, the later one counts. The loop also visits what it adds.
+  for (const one of path) path.add(issuersOf(one, candidates).sort(byEnd).at(-1) ?? one)
+  const [first] = [...path].sort(byEnd)
+  return first === leaf ? null : { name: first!.subject.replaceAll('\n', ','), expiry: expiryOf(`${first}`) }
+}
+
+function issuersOf(certificate: X509Certificate, candidates: readonly X509Certificate[]): X509Certificate[] {
+  return candidates.filter((one) => certificate.checkIssued(one) && certificate.verify(one.publicKey))
+}
+
 export function tlsOf({ ca, identity }: Certificates): ClientTls {
   return {
     identity: { key: identity, chain: certificatesIn(identity) },
@@ -76,6 +97,6 @@ function rejectionText({ code, message }: NodeJS.ErrnoException, { pem, nowMs }:
   return `needs a time from ${invalid.validFromDate.toISOString()} to ${invalid.validToDate.toISOString()}, but this machine's clock says ${new Date(nowMs).toISOString()}. Correct the clock, or renew the certificate`
 }
 
-function allOf(pem: string): X509Certificate[] {
+export function allOf(pem: string): X509Certificate[] {
   return (pem.match(CERTIFICATE) ?? []).map((block) => new X509Certificate(block))
 }

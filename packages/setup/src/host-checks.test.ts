@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
-import { COMPANY } from './testing/company.ts'
+import { COMPANY, OTHER_COMPANY } from './testing/company.ts'
 import { CLUSTER_ID, type FakeHost, type FakeSite, NAMES, siteWith, WAL } from './testing/fake-hosts.ts'
 
 const POSTGRES = { postgres: 'postgres://me@db/app' }
@@ -157,10 +157,10 @@ test("a file of another cluster is refused, by etcd's certificates or by those o
 
 test("one broker with the operator's own certificate does no harm, but one member of another etcd does", async () => {
   const site = await siteWith(['kafka1', 'kafka3'], POSTGRES)
-  site.host('kafka1').files.set('/etc/ottla/ca.pem', 'another')
+  site.host('kafka1').files.set('/etc/ottla/broker.pem', OTHER_COMPANY.files['/other/kafka1.pem']!)
   await site.install('kafka2')
   const mixed = await siteWith(['kafka1', 'kafka3'], COMPANY)
-  mixed.host('kafka1').files.set('/etc/etcd/ca.pem', 'another')
+  mixed.host('kafka1').files.set('/etc/etcd/broker.pem', OTHER_COMPANY.files['/other/kafka1.pem']!)
   await mixed.refuses(/another cluster: .* of kafka1\n/)
 })
 

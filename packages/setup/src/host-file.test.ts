@@ -22,6 +22,7 @@ const FILE: HostFile = {
     settings: ['a=1', 'b=2'],
     passwords: { admin: 'hunter2', broker: 'hunter3' },
     brokerUser: 'broker2',
+    formerBrokerUsers: ['broker'],
     history: [{ id: 'a', earlierSettings: ['a=0'] }],
     origin: null,
   },

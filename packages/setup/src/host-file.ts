@@ -59,6 +59,8 @@ export interface Cluster {
   readonly settings: readonly string[]
   /** The user as whom the brokers authenticate to each other. */
   readonly brokerUser: string
+  /** The users that a rotation has replaced, and has yet to remove. */
+  readonly formerBrokerUsers: readonly string[]
   readonly passwords: { readonly admin: string; readonly broker: string }
   /** Oldest first. It is empty for a description of format 1. */
   readonly history: readonly Revision[]
@@ -134,7 +136,7 @@ export function parsed<Content>(text: string, isValid: Check, problem: string): 
 function upgraded(value: unknown): unknown {
   const { format, hosts, cluster, host } = Object(value)
   if (format === 1) {
-    const added = { format: FORMAT, brokerUser: 'broker', history: [], origin: null }
+    const added = { format: FORMAT, brokerUser: 'broker', formerBrokerUsers: [], history: [], origin: null }
     return { ...Object(value), ...added, hosts: hosts.map((one: object) => ({ ...PLAIN_HOST, ...one })) }
   }
   return cluster?.history?.length === 0 ? { ...Object(value), host: { ...PLAIN_HOST, ...host } } : value
@@ -169,6 +171,7 @@ const isCluster: Check = having({
   hasCompanyCa: (value) => typeof value === 'boolean',
   settings: listOf(isText),
   brokerUser: isText,
+  formerBrokerUsers: listOf(isText),
   passwords: having({ admin: isText, broker: isText }),
   history: listOf(having({ id: isText, earlierSettings: orNull(listOf(isText)) })),
   origin: orNull((origin) => isCluster(origin)),

@@ -81,7 +81,7 @@ export function writtenTexts({ machine, root, file }: Target): HostRecord['writt
 }
 
 /** Whether a CA that the set-up has made has signed this certificate. */
-export function isOfCluster(certificate: string, { cluster }: HostFile): boolean {
+export function isOfCluster(certificate: string, { cluster }: { readonly cluster: { readonly id: string } }): boolean {
   try {
     return new X509Certificate(certificate).issuer.includes(cluster.id)
   } catch {

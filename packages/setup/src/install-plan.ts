@@ -7,7 +7,8 @@ import { EtcdMembers, type Replacement } from './etcd-members.ts'
 import { type Accounts, type FileChange, isMarked, planFiles } from './file-changes.ts'
 import { CLUSTER_ID_FILE, checkHost, checkStaging } from './host-checks.ts'
 import type { Machine, Target } from './machine.ts'
-import { serviceOf } from './services.ts'
+import { planRestarts } from './rotated-services.ts'
+import { type ServiceName, serviceOf } from './services.ts'
 import { SetupError } from './setup-error.ts'
 import { ETCD_SETTINGS, type EtcdBootstrap, isEtcdMember, withBootstrap } from './system-files.ts'
 
@@ -15,6 +16,8 @@ export interface Plan {
   readonly changes: readonly FileChange[]
   readonly accounts: Accounts
   readonly startsServices: boolean
+  /** The running services that a rotation needs restarted at once. */
+  readonly restarts: readonly ServiceName[]
   readonly replacement: Replacement | null
 }
 
@@ -30,7 +33,7 @@ async function planStaging(target: Target): Promise<Plan> {
   if (!isMarked(target)) checkStaging(target)
   const changes = await planFiles(target, { isComplete: false })
   const accounts = machine.isRoot ? accountsIn(machine.read(join(root, 'etc/passwd')) ?? '') : {}
-  return { changes, accounts, startsServices: false, replacement: null }
+  return { changes, accounts, startsServices: false, restarts: [], replacement: null }
 }
 
 /**
@@ -52,7 +55,14 @@ async function planHost(target: Target): Promise<Plan> {
     await checkHost({ ...target, ottla, etcd, isFirstRun, running })
     await checkCluster(target, { changes, answers })
   }
-  const plan = { changes, accounts: await accountsOf(machine, changes), startsServices: !isComplete, replacement: null }
+  const restarts = isComplete ? await planRestarts(target, changes) : []
+  const plan = {
+    changes,
+    accounts: await accountsOf(machine, changes),
+    startsServices: !isComplete,
+    restarts,
+    replacement: null,
+  }
   if (!isEtcdMember(file)) return plan
   const members = new EtcdMembers(machine, file)
   if (job === 'install') {
@@ -64,7 +74,12 @@ async function planHost(target: Target): Promise<Plan> {
   const hasJoined = etcdSetting(machine, 'ETCD_INITIAL_CLUSTER_STATE') === 'existing'
   if (hasJoined && etcd.isRunning && hasEtcdData(machine)) return plan
   const replacement = await members.planReplacement()
-  return { ...withEtcdBootstrap(machine, plan, replacement.bootstrap), startsServices: true, replacement }
+  return {
+    ...withEtcdBootstrap(machine, plan, replacement.bootstrap),
+    startsServices: true,
+    restarts: restarts.filter((name) => name !== 'etcd'),
+    replacement,
+  }
 }
 
 function withEtcdBootstrap(machine: Machine, plan: Plan, bootstrap: EtcdBootstrap): Plan {

@@ -2,6 +2,7 @@
  * Executes the plan of an installation, in an order in which the same command can continue after a kill:
  *
  * 1. It writes the marker, by which a later run knows the host as its own, and then the record and the other files.
+ *    If etcd's CA changes, etcd restarts before the broker's files are written.
  * 2. With `--replace`, it moves etcd's old data aside, and replaces the member.
  * 3. It enables and starts etcd and the broker.
  */
@@ -12,6 +13,7 @@ import { beginRecord } from './host-record.ts'
 import { type HostReport, HostStatus } from './host-status.ts'
 import type { Plan } from './install-plan.ts'
 import type { Target } from './machine.ts'
+import { restartBroker, restartEtcd } from './rotated-services.ts'
 import { systemctl } from './services.ts'
 import { ETCD_DIRECTORY, ETCD_SETTINGS, isEtcdMember, MARKER } from './system-files.ts'
 
@@ -27,10 +29,12 @@ export async function install(target: Target, plan: Plan, onWritten: () => Promi
   write((path) => path === MARKER)
   const finishRecord = await beginRecord(target, plan.changes)
   write(isOfEtcd)
+  if (plan.restarts.includes('etcd')) await restartEtcd(target)
   write((path) => path !== MARKER && !isOfEtcd(path))
   finishRecord()
   await onWritten()
   if (target.job === 'stage') return null
+  if (plan.restarts.includes('ottla')) await restartBroker(target)
   if (plan.replacement !== null) await replaceMember(target, plan.replacement)
   if (plan.startsServices) await startServices(target)
   return await new HostStatus(target).settled({ isStarting: plan.startsServices })

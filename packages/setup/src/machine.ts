@@ -50,6 +50,8 @@ export interface Target {
   warn(text: string): void
   /** Whether the file wins over a later revision, over hand edits, and over the settings of the running brokers. */
   readonly isForced: boolean
+  /** Whether etcd may restart for a new CA while another member is down. */
+  readonly allowsDegraded?: boolean
   readonly askBroker: AskBroker
 }
 
@@ -69,6 +71,7 @@ export interface BrokerView {
     readonly nodeId: number
     readonly host: string
     readonly port: number
+    readonly rack?: string | null
     readonly isFenced?: true
   }[]
   /** With `withSettings`, those in the broker's file, without secrets. */

@@ -40,7 +40,8 @@ export function newCluster(machine: Machine, names: string, options: ClusterOpti
     hasCompanyCa: options.certificates !== undefined,
     settings: [],
     brokerUser: 'broker',
-    passwords: { admin: random(PASSWORD_BYTES), broker: random(PASSWORD_BYTES) },
+    formerBrokerUsers: [],
+    passwords: newPasswords(),
     history: [],
     origin: null,
   }
@@ -52,7 +53,11 @@ export function revised(cluster: Cluster, earlierSettings: readonly string[] | n
   return { ...cluster, history: [...cluster.history, { id: random(ID_BYTES), earlierSettings }] }
 }
 
-function random(bytes: number): string {
+export function newPasswords(): Cluster['passwords'] {
+  return { admin: random(PASSWORD_BYTES), broker: random(PASSWORD_BYTES) }
+}
+
+export function random(bytes: number): string {
   return systemRandom.bytes(bytes).toString('hex')
 }
 

@@ -68,7 +68,7 @@ export class OperatorDirectory {
     const cluster = newCluster(this.#machine, names, options)
     const name = authorityNameOf(cluster)
     const authority = name === null ? null : newAuthority(`Ottla CA ${cluster.id}`, this.#machine.clock.wallMs())
-    const ca = certificates === undefined ? authority!.chain : this.#caIn(certificates)
+    const ca = certificates === undefined ? authority!.chain : this.caIn(certificates)
     const issuers = { cluster, ca, authority, certificates }
     const hostFiles = await Array.fromAsync(cluster.hosts, (host) => this.hostFileOf(host, issuers))
     // The description is last, because it marks the directory as complete.
@@ -136,7 +136,11 @@ export class OperatorDirectory {
       const text = this.read(fileNameOf(host))
       if (text !== null) hostFiles.set(host.name, parseHostFile(text, pathOf(fileNameOf(host))))
     }
-    return { cluster, ca: this.#caIn(this.#path), authority, hostFiles }
+    return { cluster, ca: this.caIn(this.#path), authority, hostFiles }
+  }
+
+  required(name: string): string {
+    return this.#required(join(this.#path, name))
   }
 
   read(name: string): string | null {
@@ -160,8 +164,9 @@ export class OperatorDirectory {
     const offered = adminText({ cluster, ca: change.files?.['ca.pem'] ?? before.ca })
     const present = this.read(ADMIN_SETTINGS) ?? offered
     const files = {
-      ...change.files,
+      // After a kill, an earlier admin.properties beside a later ca.pem would look like a hand edit.
       [ADMIN_SETTINGS]: merge('settings', { bases: [adminText(before)], present, offered }).text,
+      ...change.files,
       [DESCRIPTION]: fileText(cluster),
       ...textsOf(hostFiles),
     }
@@ -195,7 +200,11 @@ export class OperatorDirectory {
     const issued = async (earlier: Certificates | null | undefined): Promise<Certificates> => {
       if (earlier && `${certificateNamesOf(kept!.host)}` === `${names}`) return earlier
       const keyPath = join(this.#path, `${authorityNameOf(cluster)}.key`)
-      if (authority === null) throw new SetupError(`${keyPath} does not exist`, 'missing-file')
+      if (authority === null)
+        throw new SetupError(
+          `${keyPath} does not exist. To make a new CA, see docs/operate/rotation.md`,
+          'missing-file',
+        )
       const subject = { host: host.name, names, nowMs: this.#machine.clock.wallMs() }
       return await checked(certificatesIn(authority.chain), issue(authority, subject))
     }
@@ -216,11 +225,11 @@ export class OperatorDirectory {
     throw new SetupError(
       certificates === undefined
         ? NEEDS_CERTIFICATES
-        : 'The certificates of this cluster come from its ca.key. To change the CA, see docs/operate/listeners.md',
+        : 'The certificates of this cluster come from its ca.key. To change the CA, see docs/operate/rotation.md',
     )
   }
 
-  #caIn(directory: string): string {
+  caIn(directory: string): string {
     const path = join(directory, 'ca.pem')
     const ca = certificatesIn(this.#required(path))
     const problem = caProblem(ca)

@@ -9,6 +9,7 @@ function filesOf(cluster: Partial<Cluster>, more: Partial<HostFile> = {}) {
     cluster: {
       format: 2,
       brokerUser: 'broker',
+      formerBrokerUsers: [],
       history: [],
       origin: null,
       id: 'ours',

@@ -21,10 +21,16 @@ export async function create(context: CommandContext, path: string, options: Cre
     file.host.nodeId,
     file.host.rack ?? '-',
     setup.isEtcdMember(file) ? 'yes' : '-',
-    setup.expiryOf(file.listener.identity),
+    setup.earlyCaOf(file.listener)?.expiry ?? setup.expiryOf(file.listener.identity),
     join(path, setup.fileNameOf(file.host)),
   ])
   await print(context, table(['HOST', 'BROKER', 'RACK', 'ETCD', 'EXPIRES', 'FILE'], rows))
+  const pairs = files.flatMap(({ listener, etcd }) => (etcd === null ? [listener] : [listener, etcd]))
+  const early = new Map(pairs.flatMap((pair) => setup.earlyCaOf(pair) ?? []).map(({ name, expiry }) => [name, expiry]))
+  for (const [name, expiry] of early)
+    context.streams.writeError(
+      `Warning: The CA "${name}" expires on ${expiry}, and its certificates with it. Replace it before then: ottla setup rotate ${path}\n`,
+    )
   await print(context, 'Install each file on its host, as root: ottla setup install FILE\n')
   const admin = join(path, setup.ADMIN_SETTINGS)
   if (options.hosts !== undefined) await print(context, `Then connect with: ottla cluster --command-config ${admin}\n`)

@@ -11,6 +11,7 @@ import { askBrokerWith } from './setup-brokers.ts'
 export interface InstallOptions {
   readonly replace?: boolean
   readonly force?: boolean
+  readonly allowDegraded?: boolean
   readonly dryRun?: boolean
   readonly root?: string
 }
@@ -30,6 +31,7 @@ export async function install(context: CommandContext, path: string, options: In
     print: (text) => print(context, text),
     warn: (text) => streams.writeError(text),
     isForced: options.force === true,
+    allowsDegraded: options.allowDegraded === true,
     askBroker: context.askBroker ?? askBrokerWith(context),
   }
   const plan = await setup.planInstallation(target)
@@ -51,7 +53,10 @@ export async function readSetupInput({ streams, signal }: CommandContext, path: 
   return { name, text: decodeText(bytes, name) }
 }
 
-function planText({ file, root }: setup.Target, { changes, replacement, startsServices }: setup.Plan): string {
+function planText(
+  { file, root }: setup.Target,
+  { changes, replacement, restarts, startsServices }: setup.Plan,
+): string {
   let text = ''
   for (const change of changes.filter(({ action }) => action !== 'keep'))
     text += `==> ${change.path} (${setup.ownershipOf(change)})\n${setup.withoutSecrets(change)}\n`
@@ -60,6 +65,7 @@ function planText({ file, root }: setup.Target, { changes, replacement, startsSe
   for (const { path, conflicts } of changes)
     if (conflicts) text += `Would overwrite the hand edit of ${setup.partsText(join(root, path), conflicts)}.\n`
   if (replacement !== null) text += `Would replace the etcd member ${file.host.name}.\n`
+  if (restarts.length > 0) text += `Would restart ${restarts.join(' and ')}.\n`
   if (startsServices) text += `Would start ${setup.isEtcdMember(file) ? 'etcd and ottla' : 'ottla'}.\n`
   return `${text}${keptText(root, changes)}Nothing was changed.\n`
 }

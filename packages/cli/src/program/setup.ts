@@ -25,6 +25,14 @@ Checks the host, writes the certificates and settings, and starts etcd and the b
 On an installed host, it applies what has changed, keeps hand edits, and says if a restart is needed. It never deletes data.
 FILE may be - for standard input. See docs/operate/production.md.`
 
+const ROTATE_HELP = `
+Each step checks that all hosts have taken the previous one, writes new host files, and says what to do next.
+Without --step, it only shows where the rotation is. An interrupted step can be repeated. See docs/operate/rotation.md.`
+
+const RECOVER_HELP = `
+DIRECTORY must have a file HOST.host for each host that is alive, with the output of "ottla setup export" on that host.
+See docs/operate/rotation.md.`
+
 export function addSetup(program: Command, run: Runner): void {
   const setup = program.command('setup').description('set up a cluster with TLS and users on your own machines')
   const ofNewCluster = (flags: string, text: string) => new Option(flags, text).conflicts(['addHosts', 'renew'])
@@ -67,10 +75,32 @@ export function addSetup(program: Command, run: Runner): void {
     .description('install a host file on this machine, and start the broker')
     .option('--replace', 'take the place of a dead machine, also in etcd, and wait until all replicas are in sync')
     .option('--force', 'install a file that is older, overwrites hand edits, or differs from the running brokers')
+    .option('--allow-degraded', 'restart etcd for a new CA, although another member is down')
     .option('--dry-run', 'only check the host, and show the files without their secrets')
     .addOption(new Option('--root <directory>', 'only write the files, below this directory').conflicts('replace'))
     .addHelpText('after', INSTALL_HELP)
     .action((file, options) =>
       run(async (context) => (await import('../commands/setup-install.ts')).install(context, file, options)),
+    )
+  setup
+    .command('rotate <directory>')
+    .description('give a running cluster a new CA, new certificates and new passwords, on your own machine')
+    .addOption(new Option('--step <number>', 'the step to take').choices(['1', '2', '3', '4']))
+    .option('--without <host,...>', 'do not wait for these hosts, if they are down')
+    .option('--certificates <directory>', 'in steps 1 and 2, take the new certificates of your own CA')
+    .addHelpText('after', ROTATE_HELP)
+    .action((directory, options) =>
+      run(async (context) => (await import('../commands/setup-rotate.ts')).rotate(context, directory, options)),
+    )
+  setup
+    .command('export')
+    .description('print the host file of this machine, with its secrets, for "ottla setup recover"')
+    .action(() => run(async (context) => (await import('../commands/setup-recover.ts')).exportHost(context)))
+  setup
+    .command('recover <directory>')
+    .description("replace a lost directory from the hosts' exported files, on your own machine")
+    .addHelpText('after', RECOVER_HELP)
+    .action((directory) =>
+      run(async (context) => (await import('../commands/setup-recover.ts')).recover(context, directory)),
     )
 }

@@ -23,3 +23,13 @@ export function identityOf(host: string, options: Parameters<typeof issued>[1] =
 export function alone({ chain }: Pick<TlsIdentity, 'chain'>): string {
   return new X509Certificate(chain).toString()
 }
+
+const OTHER_ROOT = issued('other root', { ca: true })
+/** The directory of a company that has changed its CA. */
+export const OTHER_COMPANY = {
+  certificates: '/other',
+  files: Object.fromEntries([
+    ['/other/ca.pem', OTHER_ROOT.chain],
+    ...['kafka1', 'kafka2', 'kafka3'].map((host) => [`/other/${host}.pem`, identityOf(host, { issuer: OTHER_ROOT })]),
+  ]) as Readonly<Record<string, string>>,
+}

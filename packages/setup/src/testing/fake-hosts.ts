@@ -3,12 +3,12 @@
  * the broker as the command sees. `npm run interop -- manual-systemd setup` runs the command on the real ones.
  */
 import assert from 'node:assert/strict'
-import { X509Certificate } from 'node:crypto'
 import { posix } from 'node:path'
 import { getOrInsert } from '@ottla/base'
 import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
 import { systemClock } from '@ottla/base/time'
 import { handshakeInMemory } from '@ottla/base/tls/memory-handshake'
+import { isIssuedBy } from '../certificates.ts'
 import { type HostFile, parseHostFile } from '../host-file.ts'
 import type { HostReport } from '../host-status.ts'
 import { planInstallation } from '../install-plan.ts'
@@ -37,7 +37,7 @@ const FIRST_ID = 2n ** 63n + 1n
 
 /** These take most of a test's time, and depend only on their keys. */
 const handshakes = new Map<string, Promise<void>>()
-const issuers = new Map<string, string>()
+const verdicts = new Map<string, boolean>()
 const directories = new Map<string, ReadonlyMap<string, string>>()
 
 export interface Installation extends Partial<Omit<Target, 'file'>> {
@@ -243,6 +243,8 @@ export class FakeHost implements Machine {
   cores = 2
   /** The settings with which the broker has started. */
   settings = new Map<string, string>()
+  /** The CAs with which etcd has started. */
+  etcdCa = ''
   /** The address from which the machine connects, if that is not its first. */
   source: string | null = null
   files = new Map([['/proc/self/mounts', '/dev/vdb /var/lib/ottla xfs rw 0 0\n']])
@@ -304,6 +306,13 @@ export class FakeHost implements Machine {
     return this.services.etcd.isRunning && wal !== null ? BigInt(wal) : null
   }
 
+  /** Whether another running member of etcd and this one trust each other. */
+  get #isAccepted(): boolean {
+    const accepts = (one: FakeHost, other: FakeHost) => trusts(one.etcdCa, other.read('/etc/etcd/broker.pem')!)
+    const others = this.#site.hosts.values().filter((host) => host !== this && host.memberId !== null)
+    return others.some((other) => accepts(this, other) && accepts(other, this))
+  }
+
   read(path: string): string | null {
     return this.files.get(normal(path)) ?? null
   }
@@ -351,7 +360,7 @@ export class FakeHost implements Machine {
     if (line === 'getent passwd ottla etcd') return { isOk: true, output: this.passwd }
     if (line === 'timedatectl show --property=NTPSynchronized --value') return { isOk: true, output: this.ntp }
     if (
-      !/^systemctl (daemon-reload|(show --property=(LoadState,ActiveState|InvocationID)|enable|stop|start( --no-block)?) (ottla|etcd))$/.test(
+      !/^systemctl (daemon-reload|(show --property=(LoadState,ActiveState|InvocationID)|enable|stop|(re)?start( --no-block)?) (ottla|etcd))$/.test(
         line,
       )
     )
@@ -371,10 +380,11 @@ export class FakeHost implements Machine {
     if (line === 'systemctl start etcd' && !this.#site.hasQuorum) return { isOk: false, output: 'Timed out' }
     if (action === 'enable') service.isEnabled = true
     if (action === 'stop') service.isRunning = false
-    if (action === 'start' && !service.isRunning) {
+    if (action === 'restart' || (action === 'start' && !service.isRunning)) {
       service.isRunning = name === 'etcd' || (this.canStartBroker && this.#loaded !== null)
       this.#starts[name]++
       if (name === 'ottla') this.settings = settingsIn(this.read(BROKER_SETTINGS)!)
+      if (name === 'etcd') this.etcdCa = this.read('/etc/etcd/ca.pem') ?? ''
       if (name === 'etcd' && this.read(WAL) === null)
         this.files.set(WAL, `${this.#site.join(this.#name, this.read('/etc/default/etcd')!)}`)
       this.#site.publish()
@@ -412,13 +422,11 @@ export class FakeHost implements Machine {
       assert.deepEqual([pathname, JSON.parse(request.body!)], ['/v3/kv/range', COUNT_OF_ALL_KEYS])
       return { status: 200, body: this.list('/var/lib/etcd/default').includes('key') ? '{"count":"1"}' : '{}' }
     }
-    if (
-      request.tls !== undefined &&
-      request.tls.trusted !== peer.read(isEtcd ? '/etc/etcd/ca.pem' : '/etc/ottla/ca.pem')
-    )
+    const served = peer.read(isEtcd ? '/etc/etcd/broker.pem' : '/etc/ottla/broker.pem')!
+    if (request.tls !== undefined && !trusts(request.tls.trusted!, served))
       throw Object.assign(new Error('untrusted'), { code: 'SELF_SIGNED_CERT_IN_CHAIN' })
-    if (isEtcd && issuerOf(request.tls!.identity!.chain) !== issuerOf(request.tls!.trusted!))
-      throw new Error('bad certificate')
+    if (isEtcd && !trusts(peer.etcdCa, request.tls!.identity!.chain)) throw new Error('bad certificate')
+    if (isEtcd && pathname === '/health' && !peer.#isAccepted) return { status: 200, body: '{"health":"false"}' }
     request.onHeaders?.({ date: new Date(site.nowMs + peer.clockErrorMs).toUTCString() })
     if (isEtcd) return { status: 200, body: site.answerOfEtcd(request) }
     if (!['9093/live', '9644/ready', '9644/in-sync'].includes(port + pathname)) return { status: 404, body: '' }
@@ -428,8 +436,8 @@ export class FakeHost implements Machine {
   }
 }
 
-function issuerOf(pem: string): string {
-  return getOrInsert(issuers, pem, () => new X509Certificate(pem).issuer)
+export function trusts(cas: string, identity: string): boolean {
+  return getOrInsert(verdicts, cas + identity, () => isIssuedBy(identity, cas))
 }
 
 /** On Windows, the command's paths have a drive and backslashes. */

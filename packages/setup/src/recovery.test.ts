@@ -1,0 +1,114 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fileText } from './host-file.ts'
+import { RECORD } from './host-record.ts'
+import { exportHost, recoverDirectory } from './recovery.ts'
+import { BROKER_SETTINGS } from './system-files.ts'
+import { COMPANY, ROOT } from './testing/company.ts'
+import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
+import { lockouts, rotate } from './testing/fake-rotation.ts'
+
+const POSTGRES = { postgres: 'postgres://me@db/app?password-file=/db', files: { ...COMPANY.files, '/db': 'secret' } }
+
+/** Leaves only the exported files in the directory. A host that Ottla 1.1.0 has installed has no record. */
+async function lose(site: FakeSite, { names = NAMES, hasRecords = true } = {}): Promise<void> {
+  const { files } = site.operator
+  for (const path of files.keys()) if (path.startsWith('/prod/')) files.delete(path)
+  for (const host of hasRecords ? [] : site.hosts.values()) host.files.delete(RECORD)
+  for (const name of names)
+    files.set(`/prod/${name}.host`, fileText(await exportHost(site.host(name), site.host(name).askBroker)))
+}
+
+for (const [kind, options] of Object.entries({
+  etcd: {},
+  postgres: POSTGRES,
+  company: COMPANY,
+  both: { ...COMPANY, ...POSTGRES },
+})) {
+  for (const hasRecords of [true, false]) {
+    test(`a directory with ${kind} is recovered from hosts ${hasRecords ? 'with' : 'without'} records, and rotated`, async () => {
+      const site = await siteWith(NAMES, { ...options, racks: 'a,b,c', set: [['num.partitions', '3']] })
+      const described = () =>
+        NAMES.map((name) => site.fileOf(name)).map((file) => ({
+          ...file,
+          cluster: { ...file.cluster, history: [], origin: null },
+        }))
+      const [before, admin] = [described(), site.operator.read('/prod/admin.properties')]
+      await lose(site, { hasRecords })
+      recoverDirectory(site.operator, '/prod')
+      assert.deepEqual([described(), site.operator.read('/prod/admin.properties')], [before, admin])
+      await rotate(site, [1, 2, 3, 4], 'certificates' in options ? COMPANY : {})
+      assert.deepEqual([lockouts(site, NAMES), site.users.has('broker')], [[], false])
+    })
+  }
+}
+
+test('a dead host is known from the brokers, and can be replaced after step 2', async () => {
+  const site = await siteWith(NAMES)
+  const hosts = ['kafka1', 'kafka3']
+  site.boot('kafka2')
+  await lose(site, { names: hosts, hasRecords: false })
+  assert.equal(recoverDirectory(site.operator, '/prod').length, 2)
+  await assert.rejects(site.prod.renew({}), /ca.key does not exist. To make a new CA/)
+  await rotate(site, [1, 2], { hosts, without: ['kafka2'] })
+  await site.install('kafka2', { job: 'replace' })
+  await rotate(site, [3, 4])
+  site.assertWhole()
+  assert.deepEqual([lockouts(site, NAMES), site.fileOf('kafka2').host.nodeId], [[], 2])
+})
+
+test('a setting or CA that only one host has stays its hand edit', async () => {
+  const site = await siteWith(NAMES)
+  const { files } = site.host('kafka1')
+  files.set(BROKER_SETTINGS, `${files.get(BROKER_SETTINGS)}num.partitions=5\n`)
+  files.set('/etc/ottla/ca.pem', files.get('/etc/ottla/ca.pem') + ROOT.chain)
+  await lose(site, { hasRecords: false })
+  recoverDirectory(site.operator, '/prod')
+  await rotate(site, [1, 2, 3, 4])
+  const kept = NAMES.map((name) => [
+    site.host(name).settings.get('num.partitions'),
+    site.host(name).read('/etc/ottla/ca.pem')!.includes(ROOT.chain),
+  ])
+  assert.deepEqual(kept, [
+    ['5', true],
+    [undefined, false],
+    [undefined, false],
+  ])
+})
+
+test('the newest revision on any host counts', async () => {
+  const site = await siteWith(NAMES)
+  await site.prod.update({ set: [['num.partitions', '5']] })
+  await site.install('kafka2')
+  await lose(site)
+  assert.deepEqual(recoverDirectory(site.operator, '/prod')[0]!.cluster.settings, ['num.partitions=5'])
+})
+
+test('files that do not describe one whole cluster are refused', async () => {
+  const site = await siteWith(NAMES)
+  const { files } = site.operator
+  const refuses = (reason: RegExp) => assert.throws(() => recoverDirectory(site.operator, '/prod'), reason)
+  refuses(/already has cluster.json/)
+  await lose(site, { names: [] })
+  refuses(/has no file HOST.host/)
+  await lose(site)
+  const [text, { cluster }] = [files.get('/prod/kafka2.host')!, site.fileOf('kafka2')]
+  for (const [damaged, reason] of [
+    ['', /kafka2.host is empty/],
+    [text.replace(cluster.id, 'other'), /kafka1 and kafka2 belong to different clusters/],
+    [text.replace(cluster.history[0]!.id, 'other'), /different copies/],
+  ] as const) {
+    files.set('/prod/kafka2.host', damaged)
+    refuses(reason)
+  }
+  await site.host('kafka1').run('systemctl', ['stop', 'ottla'])
+  await lose(site, { names: ['kafka1'], hasRecords: false })
+  refuses(/do not name all hosts/)
+})
+
+test('only root exports, and only an installed host', async () => {
+  const host = (await siteWith([])).host('kafka1')
+  await assert.rejects(exportHost(host, host.askBroker), /setup.id does not exist/)
+  host.isRoot = false
+  await assert.rejects(exportHost(host, host.askBroker), /as root/)
+})
