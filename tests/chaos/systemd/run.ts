@@ -1,7 +1,7 @@
 /**
  * Runs the operator's manual as it is written, on machines with a real systemd: `npm run interop -- manual-systemd`.
- * Words select the scenarios `restarts` (restarts.ts), `setup` and `company` (setup-cluster.ts), `new`
- * (new-cluster.ts) and `old` (old-cluster.ts), and the clusters' stores `etcd` and `postgres`.
+ * Words select the scenarios `restarts` (restarts.ts), `setup` and `company` (setup-cluster.ts), `rotation`
+ * and `recovery` (rotated-cluster.ts), `new` (new-cluster.ts) and `old` (old-cluster.ts), and the clusters' stores `etcd` and `postgres`.
  *
  * It builds the packages, and then runs again in its own namespaces for mounts, processes and the network, from which
  * no other host can be reached. Outside them it has a temporary directory and a cgroup, and removes both.
@@ -31,11 +31,19 @@ import { SCRIPT_MS_MAX } from './machine.ts'
 import { newCluster } from './new-cluster.ts'
 import { oldCluster } from './old-cluster.ts'
 import { restarts } from './restarts.ts'
+import { recoveredCluster, rotatedCluster } from './rotated-cluster.ts'
 import { companyCluster, setupCluster } from './setup-cluster.ts'
 import { Site, type SiteOptions } from './site.ts'
 
-const SCENARIOS = ['restarts', 'setup', 'company', 'new', 'old'] as const
-const CLUSTERS = { setup: setupCluster, company: companyCluster, new: newCluster, old: oldCluster }
+const SCENARIOS = ['restarts', 'setup', 'company', 'rotation', 'recovery', 'new', 'old'] as const
+const CLUSTERS = {
+  setup: setupCluster,
+  company: companyCluster,
+  rotation: rotatedCluster,
+  recovery: recoveredCluster,
+  new: newCluster,
+  old: oldCluster,
+}
 const STORES = ['etcd', 'postgres'] as const
 /** The pages that the manual announces for a restore and for a failed machine. */
 const EXPECTED_PAGES = 'OttlaClusterOnHold|OttlaUncleanElection|OttlaBrokerDown'
@@ -66,6 +74,8 @@ async function buildPackages(into: string): Promise<void> {
   await extract(releases().find(({ name }) => name === '0.7.0')!.commit, { into, paths: ['deploy/ottla.service'] })
   const current = await pack(REPOSITORY)
   buildDebianPackage(current, { into, compression: 'none' })
+  mkdirSync(`${into}/previous`, { recursive: true })
+  buildDebianPackage(previous, { into: `${into}/previous`, compression: 'none' })
   for (const tarball of [previous, current]) {
     await outputOf('npm', ['install', '--global', '--prefix', `${into}/trial`, '--cache', `${into}/cache`, tarball])
     rmSync(`${into}/trial`, { recursive: true })
@@ -132,7 +142,7 @@ else {
   const options = { ...JSON.parse(place), unit: values.unit }
   for (const name of chosen(SCENARIOS)) {
     if (name === 'restarts') await restarts(options)
-    else if (name === 'company') await runCluster(name, { ...options, store: 'etcd' })
+    else if (name === 'company' || name === 'recovery') await runCluster(name, { ...options, store: 'etcd' })
     else for (const store of chosen(STORES)) await runCluster(name, { ...options, store })
   }
   console.log('The manual runs as written')

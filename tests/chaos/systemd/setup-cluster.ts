@@ -74,7 +74,7 @@ export async function companyCluster(site: Site): Promise<void> {
   await site.step('replace a machine', replace, { isFailure: true })
 }
 
-async function createUser(site: Site): Promise<void> {
+export async function createUser(site: Site): Promise<void> {
   await site.operate(block('production', 'ottla user set'))
   await site.operate('ottla topic create plain --partitions 6; ottla acl add User:shop --allow write --topic plain')
 }
@@ -86,7 +86,7 @@ async function prepare(site: Site, machine: Machine): Promise<void> {
   if (site.options.store === 'etcd' && machine.name !== 'kafka4') await machine.run('systemctl start etcd')
 }
 
-function installOn(host: string, { file = `prod/${host}.host`, options = '' } = {}): string {
+export function installOn(host: string, { file = `prod/${host}.host`, options = '' } = {}): string {
   return `ssh ${host} sudo ottla setup install - ${options} < ${file}`
 }
 
@@ -147,7 +147,7 @@ async function slipsOnEmptyHost(site: Site): Promise<void> {
 }
 
 /** Runs the command with a `systemctl` that kills it instead of performing the action. */
-async function killAt(site: Site, machine: Machine, { action, command }: { action: string; command: string }) {
+export async function killAt(site: Site, machine: Machine, { action, command }: { action: string; command: string }) {
   const wrapper = `#!/bin/sh\ncase "$*" in "${action}") kill -KILL $PPID; exit 1;; esac\nexec /usr/bin/systemctl "$@"\n`
   await machine.run('cat > /usr/local/sbin/systemctl; chmod +x /usr/local/sbin/systemctl', wrapper)
   await assert.rejects(site.operate(command), /Killed|137|SIGKILL/)
@@ -235,7 +235,7 @@ async function renew(site: Site): Promise<void> {
   assert.deepEqual(await pids(), before)
 }
 
-async function addHost(site: Site): Promise<void> {
+export async function addHost(site: Site): Promise<void> {
   const machine = await site.boot('kafka4')
   await prepare(site, machine)
   await site.operate(block('production', '--add-hosts'))
@@ -257,7 +257,7 @@ async function untilFailedOver(site: Site, host: string): Promise<void> {
   await site.untilMetric(`ottla_under_replicated_partitions > 0 and on () up{instance="${host}:9644"} == 0`)
 }
 
-async function replaceWithEmpty(site: Site): Promise<Machine> {
+export async function replaceWithEmpty(site: Site): Promise<Machine> {
   await site.machines[1]![Symbol.asyncDispose]()
   await untilFailedOver(site, 'kafka2')
   const machine = await site.boot('kafka2')
@@ -287,7 +287,7 @@ async function replaceMachine(site: Site): Promise<void> {
 }
 
 /** A frozen machine answers as little as one without power. The new topic needs a quorum of etcd, and so the replaced member. */
-async function stopAnother(site: Site, untilFlowing: () => Promise<void>): Promise<void> {
+export async function stopAnother(site: Site, untilFlowing: () => Promise<void>): Promise<void> {
   const machine = site.machines[0]!
   const services = site.options.store === 'etcd' ? 'etcd ottla' : 'ottla'
   await machine.run(`systemctl kill --signal STOP ${services}`)
