@@ -6,6 +6,7 @@ import { outputFailure } from '@ottla/base/terminal'
 import { type Command, CommanderError } from 'commander'
 import type { CommandContext } from './context.ts'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, errorText, exitCodeOf } from './exit-codes.ts'
+import { refuseRepeatedSelectors } from './program/command-options.ts'
 import { counterpartOf } from './program/other-tools.ts'
 import { buildProgram, pathOf } from './program/program.ts'
 
@@ -38,6 +39,7 @@ async function runToCompletion(args: readonly string[], context: CommandContext)
       isVerdict = VERDICT_COMMANDS.includes(pathOf(command)) || 'maxAge' in command.opts()
     })
     configureOutput(program, context)
+    refuseRepeatedSelectors(program)
     if (args.length === 0) program.outputHelp()
     else await program.parseAsync(asOption(args), { from: 'user' })
     return EXIT_OK

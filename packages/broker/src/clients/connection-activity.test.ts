@@ -140,3 +140,16 @@ test('a connection counts once, however many entries it has and however often it
   for (const activity of [first!, first!, idle!]) activity.close()
   assert.equal(entries()[0]!.client.connections, 1)
 })
+
+test('a link that finds the start of its source has no error, unlike one that has fallen behind, or a consumer', () => {
+  for (const [clientId, readOffset, error, hasError] of [
+    ['ottla-link-a', 0, 'OFFSET_OUT_OF_RANGE', false],
+    ['ottla-link-a', 5, 'OFFSET_OUT_OF_RANGE', true],
+    ['ottla-link-a', 0, 'TOPIC_AUTHORIZATION_FAILED', true],
+    ['billing', 0, 'OFFSET_OUT_OF_RANGE', true],
+  ] as const) {
+    const { at, texts } = start()
+    at(0, { clientId }).read({ topicId: '', topicName: 'orders', readOffset }, 0, errorCode(error))
+    assert.equal(texts().includes(`Fetch ${error} orders`), hasError)
+  }
+})

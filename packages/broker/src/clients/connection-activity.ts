@@ -43,6 +43,7 @@ const ROUTINE_ERRORS: ReadonlySet<number> = new Set(
 )
 
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
+const OUT_OF_RANGE = errorCode('OFFSET_OUT_OF_RANGE')
 const UNKNOWN_PARTITION = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
 
 export type OutOfRangeFetch = RequestOf<typeof ReportOutOfRange>['fetches'][number]
@@ -68,6 +69,7 @@ interface WrittenBatch {
 interface FetchedTopic {
   readonly topicId: string
   readonly topicName: string
+  readonly readOffset?: number
 }
 
 interface FetchedLog {
@@ -141,13 +143,15 @@ export class ConnectionActivity {
   }
 
   /** Called for each partition in the response to a consumer's Fetch. */
-  read({ topicId, topicName }: FetchedTopic, bytes: number, code: number): void {
+  read({ topicId, topicName, readOffset }: FetchedTopic, bytes: number, code: number): void {
     const topic = topicName === '' ? this.#nameOf(topicId) : topicName
     if (topic === '') return
     if (code !== TOPIC_DENIED) this.#use(READ, topic).add(bytes)
     // The gateway checks each caller's permission by fetching a partition that cannot exist.
     const isProbe = code === UNKNOWN_PARTITION && this.#shared.image().topicsByName.has(topic)
-    if (code !== 0 && !isProbe) this.failed('Fetch', topic, code)
+    // An empty mirror finds the start of its source by fetching offset 0.
+    const isFirstOfLink = code === OUT_OF_RANGE && readOffset === 0 && this.name.clientId.startsWith('ottla-link-')
+    if (code !== 0 && !isProbe && !isFirstOfLink) this.failed('Fetch', topic, code)
   }
 
   /** Called when the leader of a partition answers a consumer with OFFSET_OUT_OF_RANGE. */

@@ -260,3 +260,23 @@ test(
     assert.equal((await list()).clients[0].activities[0].topics.length, 1_001)
   }),
 )
+
+test(
+  'shows many generated ids as one row, and refuses a second topic',
+  onTwoBrokers(async (cluster) => {
+    const { write, ottla, list } = await prepare(cluster)
+    for (let run = 0; run < 10; run++) await write(`job-${run}f3a-beef-x${run}`, 'single')
+    assert.equal((await ottla('client list')).match(/^ *job-/gm)!.length, 10)
+    await cluster.time.sleep(600_000)
+    for (const id of ['job-77', 'job-daily']) await write(id, 'single')
+    await write('job-78', 'single', { acks: 1 })
+    const rows = (await ottla('client list --topic single')).match(/job-.*/g)!
+    assert.deepEqual(
+      rows.map((row) => /^\S+( \(\d+ ids\))?/.exec(row)![0]),
+      ['job-* (11 ids)', 'job-78', 'job-daily'],
+    )
+    assert.doesNotMatch(rows[0]!, /min ago/)
+    assert.equal((await list()).clients.length, 13)
+    assert.match(await ottla('client list --topic single --topic b', { code: 2 }), /takes --topic only once/)
+  }),
+)

@@ -19,6 +19,11 @@ const NOT_REPORTED = 'This cluster does not report its clients. That needs the b
 const NOW_MS = 30_000
 /** A cell lists this many topics or groups. */
 const NAMES_MAX = 3
+/** More rows that differ only in the numbers of their client ids are shown as one. */
+const ALIKE_ROWS_MAX = 10
+/** A run of words that have a digit or are hexadecimal, such as a UUID. */
+const RANDOM_PART =
+  /(?<![a-z\d])(?:[a-z]*\d[a-z\d]*|[a-f]{4,}(?![a-z\d]))(?:-(?:[a-z]*\d[a-z\d]*|[a-f]{4,}(?![a-z\d])))*/gi
 const PREVIEWED_CLIENTS_MAX = 20
 
 export async function list(context: CommandContext, options: ListOptions): Promise<void> {
@@ -76,25 +81,57 @@ function previewOf(found: ClientList, view: View): string {
 function tableOf(clients: readonly ClientSummary[], view: View): string {
   const topics = view.topic === undefined ? ['TOPICS'] : []
   const titles = ['USER', 'CLIENT', 'ADDRESS', 'LIBRARY', 'DOES', ...topics, 'RATE', 'LAST SEEN']
+  const rows = clients.flatMap((one) => rowsOf(one, view))
+  const kindOf = ({ name, facts }: Row) => JSON.stringify([name.replaceAll(RANDOM_PART, '*'), facts])
+  const kinds = Map.groupBy(rows, kindOf)
+  const shown = rows.flatMap((row) => {
+    const alike = kinds.get(kindOf(row))!
+    return alike.length <= ALIKE_ROWS_MAX ? row : alike[0] === row ? foldedRow(alike) : []
+  })
   return table(
     titles,
-    clients.flatMap((one) => rowsOf(one, view)),
+    shown.map(({ name, facts: [user, ...facts], rate, agoMs }) => [
+      user!,
+      name === '' ? null : name,
+      ...facts,
+      rate === 0 ? null : `${bytesText(rate)}/s`,
+      agoMs === null ? 'now' : `${spanText(agoMs)} ago`,
+    ]),
   )
 }
 
+interface Row {
+  /** The client id. */
+  readonly name: string
+  /** The user, and the cells between the client id and the rate. */
+  readonly facts: readonly Cell[]
+  readonly rate: number
+  /** Null for a client that is active. */
+  readonly agoMs: number | null
+}
+
+/** A program that invents an id for each run would otherwise fill the list. */
+function foldedRow(alike: readonly Row[]): Row {
+  const newest = alike.reduce((one, other) => ((other.agoMs ?? -1) < (one.agoMs ?? -1) ? other : one))
+  const name = `${newest.name.replaceAll(RANDOM_PART, '*')} (${alike.length} ids)`
+  return { ...newest, name, rate: alike.reduce((sum, { rate }) => sum + rate, 0) }
+}
+
 /** Returns a row for each way in which the client writes or reads, one for its last error, and one for its last idle connection. */
-function rowsOf(client: ClientSummary, { nowMs, topic }: View): Cell[][] {
+function rowsOf(client: ClientSummary, { nowMs, topic }: View): Row[] {
   const { principal, clientId, address, library, connections, throttling, closedIdleMs } = client
-  const row = (does: string, shown: { topics: readonly string[]; rate: number; atMs: number }): Cell[] => [
-    principal.replace(/^User:/, ''),
-    clientId === '' ? null : clientId,
-    address,
-    library && `${library.name} ${library.version}`.trimEnd(),
-    does,
-    ...(topic === undefined ? [shown.topics.length === 0 ? null : namesText(shown.topics)] : []),
-    shown.rate === 0 ? null : `${bytesText(shown.rate)}/s`,
-    connections > 0 && nowMs - shown.atMs < NOW_MS ? 'now' : `${spanText(nowMs - shown.atMs)} ago`,
-  ]
+  const row = (does: string, shown: { topics: readonly string[]; rate: number; atMs: number }): Row => ({
+    name: clientId,
+    facts: [
+      principal.replace(/^User:/, ''),
+      address,
+      library && `${library.name} ${library.version}`.trimEnd(),
+      does,
+      ...(topic === undefined ? [shown.topics.length === 0 ? null : namesText(shown.topics)] : []),
+    ],
+    rate: shown.rate,
+    agoMs: connections > 0 && nowMs - shown.atMs < NOW_MS ? null : nowMs - shown.atMs,
+  })
   const rows = client.activities.map((activity) => {
     const { topics, bytesPerSecond: rate, lastSeenMs: atMs } = activity
     const isThrottled = throttling !== null && Math.abs(atMs - throttling.lastMs) < NOW_MS + throttling.delayMs

@@ -2,7 +2,7 @@
  * Defines the options that several commands share: the brokers to connect to, repeatable options, and bounded numbers.
  */
 import { type Command, Option } from 'commander'
-import { parseWhole } from '../arguments/arguments.ts'
+import { parseWhole, UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
 
 /** Runs a command with either the real process context or a test context. */
@@ -78,6 +78,19 @@ export function addSetOption(command: Command, description: string): Command {
 
 export function collect(value: string, previous: readonly string[] | undefined): string[] {
   return [...(previous ?? []), value]
+}
+
+/** Commander keeps only the last value of an option, so the command would answer for one topic or group of several. */
+export function refuseRepeatedSelectors(command: Command): void {
+  for (const option of command.options) {
+    if (!['--topic', '--group'].includes(option.long!) || !option.required || option.variadic || option.parseArg)
+      continue
+    option.argParser((value, previous: string | undefined) => {
+      if (previous === option.defaultValue || previous === value) return value
+      throw new UsageError(`This command takes ${option.long} only once. Run it for each name`)
+    })
+  }
+  for (const child of command.commands) refuseRepeatedSelectors(child)
 }
 
 export function wholeUpTo(max: number, min: number): (text: string) => number {
