@@ -190,3 +190,43 @@ test("a host's own services do not vouch for its clock", async () => {
   Object.assign(site.host('kafka2'), { clockErrorMs: 60_000 }).files.delete(CLUSTER_ID)
   await site.refuses(/clock differs/)
 })
+
+test('a host behind NAT, or with a second address, is installed once the directory has that address', async () => {
+  const site = await siteWith(['kafka1'])
+  const host = site.host('kafka2')
+  host.names.set('kafka2', ['203.0.113.2']).set('192.0.2.2', ['192.0.2.2']).set('192.0.2.9', ['192.0.2.9'])
+  await site.refuses(/If NAT .*--names kafka2=ADDRESS\n/)
+  await site.prod.update({ names: [['kafka2', '192.0.2.2']] })
+  host.source = '192.0.2.9'
+  await site.refuses(/connects to kafka1 from 192.0.2.9, .*--names kafka2=192.0.2.2,192.0.2.9\n/)
+  await site.prod.update({ names: [['kafka2', '192.0.2.2,192.0.2.9']] })
+  assert.equal((await site.install('kafka2'))!.error, null)
+  const withoutEtcd = await siteWith([], POSTGRES)
+  withoutEtcd.host('kafka2').source = '192.0.2.9'
+  await withoutEtcd.install('kafka2')
+})
+
+test('cloud-init is reported if it will rewrite /etc/hosts', async () => {
+  const header = { '/etc/hosts': "# Your system has configured 'manage_etc_hosts' as True." }
+  for (const [files, isReported] of [
+    [header, true],
+    [{ '/etc/cloud/cloud.cfg': 'a: 1\nmanage_etc_hosts: localhost' }, true],
+    [
+      { '/etc/cloud/cloud.cfg': '# manage_etc_hosts: true', '/etc/cloud/cloud.cfg.d/a.cfg~': 'manage_etc_hosts: true' },
+      false,
+    ],
+    [
+      {
+        '/etc/cloud/cloud.cfg.d/9.cfg': 'manage_etc_hosts: true',
+        '/etc/cloud/cloud.cfg.d/1.cfg': 'manage_etc_hosts: false',
+      },
+      true,
+    ],
+    [{ ...header, '/var/lib/cloud/instance/cloud-config.txt': 'manage_etc_hosts: False' }, false],
+  ] as const) {
+    const site = await siteWith([])
+    for (const [path, text] of Object.entries(files)) site.host('kafka2').files.set(path, text)
+    await site.install('kafka2')
+    assert.equal(/cloud-init will rewrite/.test(site.output), isReported, JSON.stringify(files))
+  }
+})

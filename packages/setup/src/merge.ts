@@ -30,11 +30,14 @@ export interface Merged {
 export function merge(kind: SystemFile['parts'], { bases, present, offered }: Versions): Merged {
   const byKey = (text: string) => new Map(partsOf(kind, text).map((part) => [part.key, part]))
   const [ours, theirs, earlier] = [byKey(present), byKey(offered), bases.map(byKey)]
-  const isBase = (key: string, side: typeof ours) => earlier.some((one) => one.get(key)?.value === side.get(key)?.value)
+  const agreesWith = (side: typeof ours, key: string) => (base: typeof ours) =>
+    base.get(key)?.value === side.get(key)?.value
+  const isUnedited = (key: string) => earlier.some(agreesWith(ours, key))
+  const isUnchanged = (key: string) => earlier.length > 0 && earlier.every(agreesWith(theirs, key))
   const differing = [...new Set([...theirs.keys(), ...ours.keys()])]
     .filter((key) => key !== null)
     .filter((key) => ours.get(key)?.value !== theirs.get(key)?.value)
-  const edited = differing.filter((key) => !isBase(key, ours) && isBase(key, theirs))
+  const edited = differing.filter((key) => isUnchanged(key))
   const changed = differing.filter((key) => !edited.includes(key))
   // Of a repeated key, only the last part counts.
   const textOf = ({ key, text }: Part, index: number, parts: readonly Part[]): string => {
@@ -43,7 +46,7 @@ export function merge(kind: SystemFile['parts'], { bases, present, offered }: Ve
   }
   const added = changed.filter((key) => !ours.has(key)).map((key) => theirs.get(key)!.text)
   const text = changed.length === 0 ? present : [...partsOf(kind, present).map(textOf), ...added].join('')
-  return { text, changed, edited, conflicts: changed.filter((key) => !isBase(key, ours)) }
+  return { text, changed, edited, conflicts: changed.filter((key) => !isUnedited(key)) }
 }
 
 export function partsOf(kind: SystemFile['parts'], text: string): Part[] {

@@ -141,15 +141,15 @@ function idsOf(brokers: number): number[] {
   return Array.from({ length: brokers }, (_, slot) => [1, 2, 3].map((id) => id + 1000 * slot)).flat()
 }
 
-/** The guide's line that sets the number of brokers. */
+/** These hosts were set up by hand, so their files are edited. */
 function settingOf(brokers: number): string {
-  return block('hosts', 'brokers.per.host=4').split('\n')[0]!.replace('=4', `=${brokers}`)
+  return `sed -i -e '$a brokers.per.host=${brokers}' -e '/^brokers.per.host=/d' /etc/ottla/server.properties`
 }
 
 async function grow(cluster: GuideCluster, brokers: number): Promise<void> {
   await cluster.step(`each host grows to ${brokers} brokers`, idsOf(brokers), async () => {
-    const [, restart, balance] = block('hosts', 'brokers.per.host=4').split('\n')
-    await cluster.inTurn(`${settingOf(brokers)}\n${restart}`)
+    const balance = block('hosts', 'brokers.per.host=4').trim().split('\n').at(-1)
+    await cluster.inTurn(`${settingOf(brokers)}\nsystemctl restart ottla`)
     await cluster.operate(balance!)
   })
   console.log(await cluster.operate('ottla cluster'))
@@ -223,10 +223,10 @@ const SCENARIOS: { readonly [name: string]: (cluster: GuideCluster) => Promise<v
     })
     const remaining = idsOf(2).filter((id) => id !== 1001)
     await cluster.step('kafka1 goes back to one broker', remaining, async () => {
-      const [setting, restart, drain] = block('hosts', 'brokers.per.host=1').split('\n')
+      const drain = block('hosts', 'brokers.per.host=1').trim().split('\n').at(-1)
       // Without the default delay of a minute before the moved replicas are deleted, the broker retires at once.
       const noDelay = 'echo log.segment.delete.delay.ms=0 >> /etc/ottla/server.properties'
-      await cluster.hosts[0]!.run(`${noDelay}\n${setting}\n${restart}`)
+      await cluster.hosts[0]!.run(`${noDelay}\n${settingOf(1)}\nsystemctl restart ottla`)
       await cluster.operate(drain!.replace(' 2001 3001', ''))
       const hasRetired = () => cluster.hosts[0]!.log.some((line) => line.includes('broker.retired'))
       await waitUntil('the retirement of broker 1001', hasRetired, POLL)

@@ -1,7 +1,8 @@
 /**
  * Runs the operator's manual as it is written, on machines with a real systemd: `npm run interop -- manual-systemd`.
- * Words select the scenarios `restarts` (restarts.ts), `setup` and `company` (setup-cluster.ts), `rotation`
- * and `recovery` (rotated-cluster.ts), `new` (new-cluster.ts) and `old` (old-cluster.ts), and the clusters' stores `etcd` and `postgres`.
+ * Words select the scenarios `restarts` (restarts.ts), `setup` and `company` (setup-cluster.ts), `changes`
+ * (changed-cluster.ts), `rotation` and `recovery` (rotated-cluster.ts), `new` (new-cluster.ts) and `old`
+ * (old-cluster.ts), and the clusters' stores `etcd` and `postgres`.
  *
  * It builds the packages, and then runs again in its own namespaces for mounts, processes and the network, from which
  * no other host can be reached. Outside them it has a temporary directory and a cgroup, and removes both.
@@ -27,6 +28,7 @@ import { REPOSITORY, run, succeed } from '../../support/processes.ts'
 import { commandOf, extract, releases } from '../../support/releases.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
+import { changedCluster } from './changed-cluster.ts'
 import { SCRIPT_MS_MAX } from './machine.ts'
 import { newCluster } from './new-cluster.ts'
 import { oldCluster } from './old-cluster.ts'
@@ -35,10 +37,11 @@ import { recoveredCluster, rotatedCluster } from './rotated-cluster.ts'
 import { companyCluster, setupCluster } from './setup-cluster.ts'
 import { Site, type SiteOptions } from './site.ts'
 
-const SCENARIOS = ['restarts', 'setup', 'company', 'rotation', 'recovery', 'new', 'old'] as const
+const SCENARIOS = ['restarts', 'setup', 'company', 'changes', 'rotation', 'recovery', 'new', 'old'] as const
 const CLUSTERS = {
   setup: setupCluster,
   company: companyCluster,
+  changes: changedCluster,
   rotation: rotatedCluster,
   recovery: recoveredCluster,
   new: newCluster,
@@ -142,7 +145,7 @@ else {
   const options = { ...JSON.parse(place), unit: values.unit }
   for (const name of chosen(SCENARIOS)) {
     if (name === 'restarts') await restarts(options)
-    else if (name === 'company' || name === 'recovery') await runCluster(name, { ...options, store: 'etcd' })
+    else if (['company', 'changes', 'recovery'].includes(name)) await runCluster(name, { ...options, store: 'etcd' })
     else for (const store of chosen(STORES)) await runCluster(name, { ...options, store })
   }
   console.log('The manual runs as written')

@@ -79,7 +79,7 @@ export async function createUser(site: Site): Promise<void> {
   await site.operate('ottla topic create plain --partitions 6; ottla acl add User:shop --allow write --topic plain')
 }
 
-async function prepare(site: Site, machine: Machine): Promise<void> {
+export async function prepare(site: Site, machine: Machine): Promise<void> {
   await machine.mountDisk(DATA)
   await machine.run(block('production', '.deb'))
   // Debian's package starts an etcd with its defaults.
@@ -91,7 +91,11 @@ export function installOn(host: string, { file = `prod/${host}.host`, options = 
 }
 
 /** The command must fail with the message, and change nothing on the machine. */
-async function slip(site: Site, machine: Machine, { command = installOn(machine.name), told }: Slip): Promise<void> {
+export async function slip(
+  site: Site,
+  machine: Machine,
+  { command = installOn(machine.name), told }: Slip,
+): Promise<void> {
   const before = await machine.run(STATE)
   const output = await site.operate(`if ${command} 2>&1; then echo 'It has succeeded'; fi`)
   assert.match(output, told)
@@ -230,7 +234,8 @@ async function renew(site: Site): Promise<void> {
       )
     }
   })
-  assert.match(await site.operate(installOn('kafka2', { file: 'prod/replaced/1/kafka2.host' })), /No file needs/)
+  const command = installOn('kafka2', { file: 'prod/replaced/1/kafka2.host' })
+  await slip(site, site.machines[1]!, { command, told: /has revision 1, but this host already has revision 2/ })
   await site.machines[1]!.run('grep -x num.partitions=2 /etc/ottla/server.properties')
   assert.deepEqual(await pids(), before)
 }
@@ -253,7 +258,7 @@ async function keepDataDisk(site: Site): Promise<void> {
 }
 
 /** Only the controller reports a missing broker, and it may be on kafka4, which Prometheus does not scrape. */
-async function untilFailedOver(site: Site, host: string): Promise<void> {
+export async function untilFailedOver(site: Site, host: string): Promise<void> {
   await site.untilMetric(`ottla_under_replicated_partitions > 0 and on () up{instance="${host}:9644"} == 0`)
 }
 

@@ -2,6 +2,7 @@
 import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeConfigs, listBrokers } from '@ottla/client/admin'
+import { AuthenticationError } from '@ottla/client/errors'
 import type { AskBroker } from '@ottla/setup'
 import type { CommandContext } from '../context.ts'
 
@@ -21,7 +22,7 @@ export function askBrokerWith({ openClient, signal }: CommandContext): AskBroker
     } catch (error) {
       signal.throwIfAborted()
       return {
-        type: (error as Error).name === 'AuthenticationError' ? 'rejected' : 'unreachable',
+        type: error instanceof AuthenticationError ? 'rejected' : 'unreachable',
         reason: errorMessageOf(error),
       }
     }

@@ -27,6 +27,7 @@ export async function setupOn(host: FakeHost, line: string, { input = [], failsA
       write: (chunk) => (failsAt?.test(`${chunk}`) ? Promise.reject(new Error('ENOSPC')) : write(chunk)),
       writeError: write,
       input: () => bytesOf(input),
+      wholeFile: async (path) => Buffer.from(host.read(path)!),
       file: (path) => bytesOf([host.read(path)!]),
     }),
     clock: host.clock,

@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { withProperty } from '@ottla/base/testing/with-property.ts'
+import { AuthenticationError } from '@ottla/client/errors'
+import { onTwoBrokers, SECOND } from '@ottla/client/testing/two-brokers.ts'
+import { NAMES, siteWith } from '@ottla/setup/testing/fake-hosts.ts'
+import type { CommandContext } from '../context.ts'
+import { setupOn } from '../testing/setup-fixture.ts'
+import { askBrokerWith } from './setup-brokers.ts'
+
+const SETTINGS = '/etc/ottla/server.properties'
+
+test('a change is shown without its secrets, and so are its installation and the hand edits', async () => {
+  const site = await siteWith(NAMES)
+  const host = site.host('kafka2')
+  const secret = '0123456789abcdef'.repeat(2)
+  site.operator.files.set('/password', 'hunter2\n')
+  const options = '--set num.partitions=3 --import - --names kafka1=a,b --admin-password-file /password'
+  assert.deepEqual(
+    await setupOn(site.operator, `update /prod ${options}`, { input: [`gateway.jwt.secret=${secret}`] }),
+    {
+      code: 0,
+      text: `HOST    WHAT                BEFORE    AFTER
+all     admin's password    (secret)  (secret)
+all     gateway.jwt.secret  -         (secret)
+all     num.partitions      -         3
+kafka1  further names       -         a,b
+The files have revision 2. Install each file on its host, as root: ottla setup install FILE
+`,
+    },
+  )
+  assert.match(
+    (await setupOn(site.operator, 'update /prod')).text,
+    /^No setting has changed.\nThe files have revision 2/,
+  )
+  host.files.set(SETTINGS, `${host.read(SETTINGS)}num.partitions=2\nlog.retention.hours=1\n`)
+  const install = (options = '') =>
+    setupOn(host, `install - ${options}`, { input: [site.operator.read('/prod/kafka2.host')!] })
+  const refused = await install()
+  assert.match(
+    refused.text,
+    /^ottla: This file would overwrite the hand edit of num.partitions in \S+\n.*--force\nNothing was changed/,
+  )
+  assert.equal(refused.code, 1)
+  const { text: plan } = await install('--force --dry-run')
+  assert.match(
+    plan,
+    /Would change gateway.jwt.secret, num.partitions in .*\nWould overwrite .*num.partitions.*\nKept .*log.retention/,
+  )
+  assert.doesNotMatch(plan, new RegExp(`${secret}|hunter2`))
+  assert.match(
+    (await install('--force')).text,
+    /\nChanged gateway.* in \S+\nOverwrote the hand edit of num.partitions .*replaced-\d+\nKept the hand edit of log.retention.hours .*--import"\netcd.*\n.*\nThe changes need a rolling restart/,
+  )
+  assert.match((await install()).text, /No file needs a change.*need a rolling restart/s)
+  await site.restart()
+  assert.doesNotMatch((await install()).text, /restart/)
+})
+
+test('a change of the hosts says which file comes first', async () => {
+  const site = await siteWith([])
+  await site.prod.addHosts('d', {})
+  const { text } = await setupOn(site.operator, 'update /prod --replace-host kafka2=e --remove-hosts d')
+  assert.match(text, /\ne +host +kafka2 +e\nd +host +d +-\n.*Install e.host with --replace/)
+})
+
+test('files below another root say that they need a restart', async () => {
+  const site = await siteWith([])
+  const stage = async () => (await setupOn(site.operator, 'install /prod/kafka1.host --root /image')).text
+  assert.doesNotMatch(await stage(), /restart/)
+  await site.prod.update({ set: [['num.partitions', '2']] })
+  assert.match(await stage(), /^Changed num.partitions in .image.*need a rolling restart of ottla\.\n$/s)
+})
+
+test(
+  "a broker's answer has the settings of its own file, and a failure says whether the login was rejected",
+  onTwoBrokers(async ({ client }) => {
+    const how = { withSettings: true } as Parameters<ReturnType<typeof askBrokerWith>>[1]
+    const ask = (openClient: CommandContext['openClient'], signal = new AbortController().signal) =>
+      askBrokerWith({ openClient, signal } as CommandContext)(SECOND, how)
+    const answer = await ask(async () => withProperty(client, Symbol.asyncDispose, async () => {}))
+    assert.ok(answer.type === 'answered')
+    assert.deepEqual([answer.clusterId, answer.brokers.length], [client.metadata.clusterId, 2])
+    assert.deepEqual([answer.settings.get('node.id'), answer.settings.has('audit.enable')], ['2', false])
+    assert.deepEqual(await ask(() => Promise.reject(new AuthenticationError('no'))), { type: 'rejected', reason: 'no' })
+    assert.deepEqual(await ask(() => Promise.reject(new Error('no'))), { type: 'unreachable', reason: 'no' })
+    await assert.rejects(
+      ask(() => Promise.reject(new Error('no')), AbortSignal.abort()),
+      { name: 'AbortError' },
+    )
+  }),
+)

@@ -1,0 +1,119 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { BROKER_SETTINGS } from './system-files.ts'
+import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
+import { asOfFirstRelease } from './testing/first-release.ts'
+
+const REPLACE = { job: 'replace' } as const
+
+async function editAll(site: FakeSite, edit: (text: string) => string, names = NAMES): Promise<void> {
+  for (const name of names) site.host(name).files.set(BROKER_SETTINGS, edit(site.host(name).read(BROKER_SETTINGS)!))
+  await site.restart(names)
+}
+
+const importOf = (site: FakeSite) => ({ imported: { name: 'file', text: site.host('kafka1').read(BROKER_SETTINGS)! } })
+
+test('a replacement is refused until the hand edits and passwords of a cluster of 1.1.0 are in the directory', async () => {
+  const site = asOfFirstRelease(await siteWith(NAMES))
+  site.users.set('broker2', 'a,b').set('admin', 'new').delete('broker')
+  const lines = 'audit.enable=true\naudit.access.topics=salaries\nbrokers.per.host=2\n'
+  await editAll(site, (text) => text.replace(/username=.*/, 'password="a,b" username="broker2";') + lines)
+  site.boot('kafka2')
+  await site.refuses(/reject the brokers' password.*--import/, { ...REPLACE, isForced: true })
+  await site.prod.update({ imported: { name: 'file', text: /.*jaas.*/.exec(importOf(site).imported.text)![0] } })
+  await site.refuses(/expects broker 1002 .*--host kafka2 --set brokers.per.host=2\n.*as the user admin/, REPLACE)
+  await site.prod.update({ adminPassword: 'new' })
+  await site.refuses(
+    /have audit.access.topics=salaries, but this file has no audit.access.topics\n.*audit.enable=true/,
+    REPLACE,
+  )
+  await site.prod.update(importOf(site))
+  site.output = ''
+  assert.deepEqual((await site.install('kafka2', REPLACE))!.states[1], [
+    'brokers 2, 1002',
+    'ready and in sync, at kafka2:9093',
+  ])
+  assert.doesNotMatch(site.output, /Warning/)
+  const text = site.host('kafka1').read(BROKER_SETTINGS)
+  assert.deepEqual([(await site.install('kafka1'))!.advice, site.host('kafka1').read(BROKER_SETTINGS)], [[], text])
+})
+
+test('a host can be replaced in the middle of a rollout, or beside a host that differs', async () => {
+  const site = await siteWith(NAMES, { set: [['super.users', 'User:admin;User:b']] })
+  await editAll(site, (text) => text.replace('User:admin;User:b', 'User:b; User:admin'))
+  await editAll(site, (text) => `${text}allow.everyone.if.no.acl.found=true\n`, ['kafka1'])
+  await site.prod.update({ set: [['audit.enable', 'true']], unset: ['super.users'] })
+  await site.prod.update({ set: [['num.partitions', '2']], host: 'kafka1' })
+  await site.install('kafka1', { isForced: true })
+  await site.restart(['kafka1'])
+  site.boot('kafka2')
+  await editAll(site, (text) => text.replace('audit.enable=true', 'audit.enable=FALSE'), ['kafka1'])
+  assert.equal((await site.install('kafka2', REPLACE))!.error, null)
+  assert.doesNotMatch(site.output, /Warning/)
+})
+
+test('a file that lacks a later change is refused on a new machine, and --force only warns', async () => {
+  const site = await siteWith(NAMES)
+  await site.prod.update({
+    set: [
+      ['audit.enable', 'true'],
+      ['num.partitions', '2'],
+    ],
+  })
+  for (const name of NAMES) await site.install(name)
+  await site.restart()
+  site.boot('kafka2')
+  const stale = { ...REPLACE, file: '/prod/replaced/1/kafka2.host' }
+  await site.refuses(/audit.enable=true, but .*\nInstall the newest file/, stale)
+  assert.match(site.output, /^Warning: The running brokers have other values of num.partitions than/)
+  await site.install('kafka2', { ...stale, isForced: true })
+  assert.match(site.output, /Warning: The running brokers have audit.enable=true/)
+})
+
+test('a further broker that is being drained may stay on a disk that has outlived its machine', async () => {
+  const site = await siteWith(NAMES, { postgres: 'postgres://me@db/app' })
+  site.brokers.set(2002, 'kafka2').set(1001, 'kafka1')
+  const { files } = site.boot('kafka2')
+  await site.refuses(/expects broker 2002 on this host.*brokers.per.host=3\n/)
+  files.set('/var/lib/ottla/meta.properties', 'cluster.id=ours\nnode.id=2').set('/var/lib/ottla/broker.2002/a', '')
+  await site.install('kafka2')
+})
+
+test('an installed host takes a new login only once the brokers accept it, and a renewal asks nobody first', async () => {
+  const site = await siteWith(NAMES)
+  const text =
+    'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config=ScramLoginModule required username="b" password="c";'
+  site.users.set('admin', 'changed')
+  await site.prod.renew({})
+  assert.equal((await site.install('kafka2'))!.error, null)
+  await site.prod.update({ imported: { name: 'file', text } })
+  await site.refuses(/reject the brokers' password/)
+  site.users.set('b', 'c')
+  assert.match(`${(await site.install('kafka2'))!.advice}`, /rolling restart/)
+})
+
+test('a host is refused if a broker runs behind a closed port, and installed if that broker only starts late', async () => {
+  const site = await siteWith(['kafka1', 'kafka3'])
+  site.closedPorts.add(9093)
+  await site.refuses(/^A broker runs on kafka1, but .*port 9093 is open/)
+  site.host('kafka2').intercept = ({ url }) => void (url.port === '9644' && site.closedPorts.clear())
+  site.users.set('admin', 'changed')
+  await site.refuses(/as the user admin/)
+})
+
+test('a broker that rejects the login only for a moment, or alone, does not stop the installation', async () => {
+  for (const isRejecting of [
+    (_: string, ms: number) => ms < 2_000,
+    (address: string, ms: number) => address < 'kafka2' && address > '2' && ms < 1,
+  ]) {
+    const site = await siteWith(['kafka1', 'kafka3'])
+    const [host, startMs] = [site.host('kafka2'), site.nowMs]
+    const report = await site.install('kafka2', {
+      askBroker: async (address, how) =>
+        isRejecting(address, site.nowMs - startMs)
+          ? { type: 'rejected', reason: 'no' }
+          : await host.askBroker(address, how),
+    })
+    assert.equal(report!.error, null)
+  }
+})
