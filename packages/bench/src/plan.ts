@@ -1,6 +1,7 @@
 /** The list of all rows, and the selection of a run. */
 import type { Row } from './row.ts'
 import { aclRows } from './rows/acl-rows.ts'
+import { awaitingRows } from './rows/awaiting-rows.ts'
 import { cappedRows } from './rows/capped-rows.ts'
 import { clientRows } from './rows/client-rows.ts'
 import { clusterRows } from './rows/cluster-rows.ts'
@@ -17,6 +18,7 @@ import { partitionRows } from './rows/partition-rows.ts'
 import { raceRows } from './rows/race-rows.ts'
 import { readRows } from './rows/read-rows.ts'
 import { replicatedRows } from './rows/replicated-rows.ts'
+import { rivalRows } from './rows/rival-rows.ts'
 import { sizingRows } from './rows/sizing-rows.ts'
 import { ONE_BROKER_CURVE, steadyRows } from './rows/steady-rows.ts'
 import { volumeRows } from './rows/volume-rows.ts'
@@ -45,6 +47,7 @@ const GROUPS = [
   lightRows,
   openMessagingRows,
   waitRows,
+  awaitingRows,
   volumeRows,
   compactionRows,
   footprintRows,
@@ -55,6 +58,7 @@ const GROUPS = [
   floorRows,
   diskRows,
   raceRows,
+  rivalRows,
   clientRows,
   groupRows,
   growthRows,

@@ -22,6 +22,8 @@ export const SENT_LATE = 'sent late p99 ms'
 export const OTTLA = 'Ottla'
 export const RELEASE = 'last release'
 export const KAFKA = 'Kafka'
+export const NATS = 'NATS'
+export const REDIS = 'Redis'
 
 /** Runs one round. A long workload may be shorter in a round of the warm-up. */
 export type Round = (purpose: Purpose) => Promise<Sample>

@@ -9,27 +9,36 @@ import { parseArgs } from 'node:util'
 import { deferred } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
 import type { Racer } from '../systems/racers.ts'
+import type { StreamClient } from '../systems/stream-store.ts'
 import { kafkaTs } from './race/kafka-ts.ts'
 import { confluent, kafkajs } from './race/kafkajs.ts'
+import { nats, natsAtomic, natsFastIngest } from './race/nats.ts'
 import { ottla } from './race/ottla.ts'
 import { platformatic } from './race/platformatic.ts'
 import type { RaceCodec, RaceTarget, RacingClient } from './race/racing-client.ts'
+import { ioRedis, nodeRedis } from './race/redis.ts'
 import { valuesOf } from './values.ts'
 
-const CLIENTS: Readonly<Record<Racer, RacingClient>> = {
+const CLIENTS: Readonly<Record<Racer | StreamClient, RacingClient>> = {
   ottla,
   'ottla-kafkajs': kafkajs,
   kafkajs,
   platformatic,
   'kafka-ts': kafkaTs,
   confluent,
+  nats,
+  'nats-atomic': natsAtomic,
+  'nats-fast-ingest': natsFastIngest,
+  'node-redis': nodeRedis,
+  ioredis: ioRedis,
 }
 
 /**
- * How the records are sent: by many concurrent callers with one record per call, or by a few callers with many records
- * per call.
+ * How the records are sent: by one or many concurrent callers with one record per call, or by a few callers with many
+ * records per call.
  */
 const CALLS = {
+  alone: { callers: 1, records: 1 },
   singly: { callers: 100, records: 1 },
   'in batches': { callers: 8, records: 1000 },
 } as const
@@ -62,7 +71,7 @@ const target: RaceTarget = {
   load: createRequire(join(given.modules, 'package.json')),
 }
 const bytes = Number(given.bytes)
-const client = CLIENTS[given.client as Racer]
+const client = CLIENTS[given.client as keyof typeof CLIENTS]
 
 /** The process's resource usage so far. */
 interface Reading {
@@ -117,7 +126,7 @@ async function consume(): Promise<void> {
   let from: Reading | null = null
   let count = 0
   let length = 0
-  const onValue = (value: Buffer | string | null): void => {
+  const onValue = (value: Uint8Array | string | null): void => {
     length += value!.length
     count++
     if (count === warm) from = reading()

@@ -64,10 +64,11 @@ test('results.md begins with five conclusions', () => {
   assert.equal(first!.match(/^\d\. /gm)?.length, 5)
 })
 
-test('results.md has a table and a command for each group of rows, and no other table', () => {
+test('each group of rows has a table and a command, and results.md has no other table', () => {
   for (const group of new Set(rows.map(groupOf))) {
-    assert.ok(page.includes(`<!-- bench ${group} -->`), group)
-    assert.ok(page.includes(`\`npm run bench -- --only ${group}:\``), group)
+    const own = group === 'rivals' ? readFileSync(`${REPOSITORY}packages/bench/rivals.md`, 'utf8') : page
+    assert.ok(own.includes(`<!-- bench ${group} -->`), group)
+    assert.ok(own.includes(`\`npm run bench -- --only ${group}:\``), group)
   }
   assert.doesNotMatch(page.replaceAll(/<!-- bench [\s\S]*?<!-- end -->/g, ''), /^\|/m)
 })
@@ -81,7 +82,10 @@ test('complete samples fill every block of every page, and filling again changes
     assert.equal(fillPage(text, { results, rows }).text, text)
   }
   assert.match(fillPage(page, { results, rows }).text, /Ottla 3, Kafka 40 \(the bound was reached\)/)
-  assert.match(fillPage(readmes[0]!, { results, rows }).text, /ready after \| 1.5 ms \| 202 ms \| 151 \(101–201\) \|$/m)
+  const readme = fillPage(readmes[0]!, { results, rows }).text
+  assert.match(readme, /ready after \| 1.5 ms \| Kafka: 202 ms \| 151 \(101–201\) \|$/m)
+  assert.match(readme, /three replicas.* \| 1.5 \/s \| NATS: 102 \/s \| 0.01 \(0.01–0.02\) \|$/m)
+  assert.match(readme, /one server.* \| 1.5 \/s \| Redis: 202 \/s \| 0.01 \(0.00–0.01\) \|$/m)
 })
 
 test('a block that lacks the samples of one row stays as it is, and so does the text around it', () => {
@@ -118,7 +122,7 @@ test('rows have distinct names, and each comparison of brokers has the last rele
   const all = allRows(field)
   assert.equal(new Set(all.map(({ name }) => name)).size, all.length)
   const without = all.filter(({ contenders }) => !contenders.some(({ name }) => name === RELEASE))
-  assert.deepEqual([...new Set(without.map(groupOf))], ['sizing', 'disk', 'race'])
+  assert.deepEqual([...new Set(without.map(groupOf))], ['parts', 'sizing', 'disk', 'race', 'rivals'])
 })
 
 test('a selection can leave out contenders, but never the first', () => {

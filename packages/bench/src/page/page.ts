@@ -5,9 +5,11 @@
 import { figureOf } from '../comparison.ts'
 import { drillText } from '../drill/report.ts'
 import type { Results } from '../results.ts'
-import { groupOf, KAFKA, OTTLA, RELEASE, type Row } from '../row.ts'
+import { groupOf, KAFKA, NATS, OTTLA, REDIS, RELEASE, type Row } from '../row.ts'
+import { awaitingRowName } from '../rows/awaiting-rows.ts'
 import { LIGHT_LOAD } from '../rows/light-rows.ts'
 import { HIGHEST_RATE } from '../rows/open-messaging-rows.ts'
+import { RECORDS_RATE, rivalRowName } from '../rows/rival-rows.ts'
 import { TRANSACTION, waitRowName } from '../rows/wait-rows.ts'
 import { soakSummary } from '../soak/soak.ts'
 import { comparisonTable, markdownTable, numberText, ratioText } from '../tables.ts'
@@ -22,6 +24,7 @@ export const PAGES = [
   'README.md',
   'README.zh-CN.md',
   'packages/bench/drill.md',
+  'packages/bench/rivals.md',
   'docs/operate/performance.md',
 ]
 
@@ -30,28 +33,91 @@ const BLOCK = /^(<!-- bench (\S+) -->\n)[\s\S]*?^(?=<!-- end -->$)/gm
 const PRODUCER_TEST = 'replicated: producer test, 1 KB'
 const STARTUP = 'footprint: startup'
 
-/** The lines of the READMEs' table: row, metric, unit, and the label in English and in Chinese. */
-const SUMMARY = [
-  [`${PRODUCER_TEST}, cached`, 'MB/s', 'MB/s', 'writing, neither fsyncs', '写入，两者都不执行 fsync'],
-  [
-    PRODUCER_TEST,
-    'MB/s',
-    'MB/s',
-    'writing, both defaults: only Ottla fsyncs',
-    '写入，都用默认配置：只有 Ottla 执行 fsync',
-  ],
-  [HIGHEST_RATE, 'MB/s', 'MB/s', "OpenMessaging's workload, both defaults", 'OpenMessaging 的负载，都用默认配置'],
-  [LIGHT_LOAD, 'consumer p99 ms', 'ms', 'a light load: p99 until consumed', '轻负载：端到端延迟 p99'],
-  [
-    waitRowName(TRANSACTION, 'librdkafka'),
-    'operations/s',
-    '/s',
-    'transactions of ten records, one at a time',
-    '事务：每个 10 条消息，串行提交',
-  ],
-  [STARTUP, 'ready after ms', 'ms', 'a broker is ready after', '单个 broker 的启动耗时'],
-  [STARTUP, 'idle MB', 'MB', "an idle broker's memory", '单个 broker 空闲时的内存'],
-] as const
+interface SummaryLine {
+  readonly row: string
+  readonly metric: string
+  readonly unit: string
+  /** The contender beside Ottla. Default: Kafka. */
+  readonly peer?: string
+  readonly english: string
+  readonly chinese: string
+}
+
+/** The lines of the READMEs' table. */
+const SUMMARY: readonly SummaryLine[] = [
+  {
+    row: `${PRODUCER_TEST}, cached`,
+    metric: 'MB/s',
+    unit: 'MB/s',
+    english: 'writing, neither fsyncs',
+    chinese: '写入，两者都不执行 fsync',
+  },
+  {
+    row: PRODUCER_TEST,
+    metric: 'MB/s',
+    unit: 'MB/s',
+    english: 'writing, both defaults: only Ottla fsyncs',
+    chinese: '写入，都用默认配置：只有 Ottla 执行 fsync',
+  },
+  {
+    row: awaitingRowName({ producers: 16, durability: 'default' }),
+    metric: 'operations/s',
+    unit: '/s',
+    english: '16 producers that await each send, both defaults',
+    chinese: '16 个生产者逐条等待确认，都用默认配置',
+  },
+  {
+    row: HIGHEST_RATE,
+    metric: 'MB/s',
+    unit: 'MB/s',
+    english: "OpenMessaging's workload, both defaults",
+    chinese: 'OpenMessaging 的负载，都用默认配置',
+  },
+  {
+    row: LIGHT_LOAD,
+    metric: 'consumer p99 ms',
+    unit: 'ms',
+    english: 'a light load: p99 until consumed',
+    chinese: '轻负载：端到端延迟 p99',
+  },
+  {
+    row: waitRowName(TRANSACTION, 'librdkafka'),
+    metric: 'operations/s',
+    unit: '/s',
+    english: 'transactions of ten records, one at a time',
+    chinese: '事务：每个 10 条消息，串行提交',
+  },
+  {
+    row: STARTUP,
+    metric: 'ready after ms',
+    unit: 'ms',
+    english: 'a broker is ready after',
+    chinese: '单个 broker 的启动耗时',
+  },
+  {
+    row: STARTUP,
+    metric: 'idle MB',
+    unit: 'MB',
+    english: "an idle broker's memory",
+    chinese: '单个 broker 空闲时的内存',
+  },
+  {
+    row: rivalRowName({ replicas: 3, durability: 'cached', act: 'singly' }),
+    metric: RECORDS_RATE,
+    unit: '/s',
+    peer: NATS,
+    english: '100 callers in Node, three replicas, neither waits for fsync',
+    chinese: 'Node 中 100 个调用方，三副本，两者都不等待 fsync',
+  },
+  {
+    row: rivalRowName({ replicas: 1, durability: 'cached', act: 'singly' }),
+    metric: RECORDS_RATE,
+    unit: '/s',
+    peer: REDIS,
+    english: '100 callers in Node, one server, neither waits for fsync',
+    chinese: 'Node 中 100 个调用方，单节点，两者都不等待 fsync',
+  },
+]
 
 /**
  * Returns the page with its blocks replaced, and the names of the blocks that lack samples. `only` selects blocks by
@@ -108,14 +174,14 @@ function setupList({ machine, versions, warmUps }: Results): string {
 
 function summaryTable({ rows, machine, versions }: Results, isChinese: boolean): string | null {
   const lines: string[][] = []
-  for (const [row, metric, unit, english, chinese] of SUMMARY) {
-    const entries = [OTTLA, KAFKA].flatMap((name) => rows[row]?.find((one) => one.name === name) ?? [])
+  for (const { row, metric, unit, peer = KAFKA, english, chinese } of SUMMARY) {
+    const entries = [OTTLA, peer].flatMap((name) => rows[row]?.find((one) => one.name === name) ?? [])
     const figures = entries.flatMap((entry) => figureOf(entry, metric) ?? [])
     if (figures.length < 2) return null
-    const cells = figures.map((figure) => `${numberText(figure)} ${unit}`)
-    lines.push([isChinese ? chinese : english, ...cells, ratioText(entries, KAFKA, metric)])
+    const [ours, theirs] = figures.map((figure) => `${numberText(figure)} ${unit}`)
+    lines.push([isChinese ? chinese : english, ours!, `${peer}: ${theirs}`, ratioText(entries, peer, metric)])
   }
-  const headings = ['', OTTLA, 'Apache Kafka', isChinese ? '× Kafka（范围）' : '× Kafka (range)']
-  const setup = `${machine.cpu} × ${machine.cores}; Ottla ${versions[OTTLA]}; Kafka ${versions[KAFKA]}`
-  return `${markdownTable([headings, ...lines])}\n${setup}\n`
+  const headings = ['', OTTLA, ...(isChinese ? ['对比对象', '比值（范围）'] : ['compared with', 'ratio (range)'])]
+  const products = [OTTLA, KAFKA, NATS, REDIS].map((name) => `${name} ${versions[name]}`)
+  return `${markdownTable([headings, ...lines])}\n${[`${machine.cpu} × ${machine.cores}`, ...products].join('; ')}\n`
 }

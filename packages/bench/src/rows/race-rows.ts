@@ -2,14 +2,12 @@
  * Compares Ottla's client with other JavaScript clients on one Ottla broker. Each round is a process that warms itself
  * up.
  */
-import { NODE26 } from '../../../../tests/support/processes.ts'
-import { type Argv, numberOf, runGenerator } from '../child.ts'
-import { sourceFile } from '../paths.ts'
+import { type Argv, numberOf } from '../child.ts'
+import { runRacer } from '../loads/race.ts'
 import type { Contender, Row, Sample } from '../row.ts'
 import type { Field } from '../systems/field.ts'
 import { FOREIGN_RACERS, installAdapter, installRacer, type Racer } from '../systems/racers.ts'
 import { temporaryTopic } from '../systems/topics.ts'
-import { RUN_MS_MAX } from '../workbench.ts'
 
 interface Workload {
   readonly act: 'singly' | 'in batches' | 'read'
@@ -74,14 +72,9 @@ function contenderOf({ bench, ottla }: Field, racer: Racer, { act, bytes, codec 
       await using _topic = await temporaryTopic(broker, topic, { partitions: PARTITIONS, durability: 'cached' })
       const amounts = { seconds: bench.count(PRODUCE_MS) / 1000, messages: bench.count(MESSAGES.get(bytes)!) }
       const options = { bootstrap: broker.bootstrap, topic, partitions: PARTITIONS, bytes, codec, ...amounts }
-      const argv = [
-        sourceFile('load/race-load.ts'),
-        ...Object.entries(options).flatMap(([key, value]) => [`--${key}`, value]),
-      ]
-      const run = (more: Argv) => runGenerator(NODE26, [...argv, ...more], { timeoutMs: RUN_MS_MAX })
       // Ottla's client writes the records that every client reads.
-      if (act === 'read') await run(['--fill'])
-      const result = await run([...client, ...(act === 'read' ? [] : ['--produce', act])])
+      if (act === 'read') await runRacer(options, ['--fill'])
+      const result = await runRacer(options, [...client, ...(act === 'read' ? [] : ['--produce', act])])
       const messages = numberOf(result, 'messages')
       return {
         'messages/s': messages / numberOf(result, 'seconds'),

@@ -35,7 +35,7 @@ export function ottlaSystem(bench: Workbench, name: typeof OTTLA | typeof RELEAS
     topicSettings: { default: {}, synced: {}, cached: { 'write.caching': 'true' } },
     install: () => bench.once(name, install),
     start: async (options: StartOptions = {}): Promise<LiveBroker> =>
-      await start(bench, { ...options, system, command: await system.install() }),
+      await startOttla(bench, { ...options, system, command: await system.install() }),
   }
   return system
 }
@@ -47,11 +47,12 @@ export async function takeLongestTurnMs(httpUrl: string): Promise<number> {
   return Number(found[1])
 }
 
-async function start(
+/** `wrapper` is a prefix of the command line. */
+export async function startOttla(
   bench: Workbench,
-  options: StartOptions & { system: System; command: string },
+  options: StartOptions & { system: System; command: string; wrapper?: readonly string[] },
 ): Promise<LiveBroker> {
-  const { directory = bench.newPath(), isComplete = false, brokers = 1, system } = options
+  const { directory = bench.newPath(), isComplete = false, brokers = 1, system, wrapper = [] } = options
   const tlsAddress = isComplete ? await reserveAddress() : null
   const secured = isComplete
     ? { ...(await tlsSettings(bench)), listeners: `PLAINTEXT://${HOST}:0,SSL://${tlsAddress}` }
@@ -69,6 +70,7 @@ async function start(
   const broker = await BrokerProcess.start({
     dataDir: directory,
     ottla: options.command,
+    wrapper,
     args,
     ...(isComplete ? { listen: null } : {}),
   })

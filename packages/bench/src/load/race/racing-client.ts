@@ -22,5 +22,5 @@ export interface RacingClient {
    */
   producer(target: RaceTarget, codec: RaceCodec): Promise<(values: readonly string[]) => Promise<unknown>>
   /** Joins a new group, and calls the function with the value of each record, from the beginning of the topic. */
-  consume(target: RaceTarget, onValue: (value: Buffer | string | null) => void): Promise<unknown>
+  consume(target: RaceTarget, onValue: (value: Uint8Array | string | null) => void): Promise<unknown>
 }
