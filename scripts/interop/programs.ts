@@ -648,6 +648,15 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'kafka-suites',
+    path: 'chaos/kafka-suites/run.ts',
+    usage: '[NAME…] [--seed N] [--plant-loss]',
+    summary: 'Runs Kafka’s own verifiable clients, transactional copier and Streams smoke test while brokers fail',
+    needs: ['etcd', KAFKA],
+    least: 'two faults and 1,000 records in each part, and progress after each fault',
+    isNightly: true,
+  },
+  {
     name: 'platforms',
     path: 'compat/platforms/run.ts',
     usage: '[--package FILE] [--step NAME]… [native] [windows-rules] [wine] [arm64]',
