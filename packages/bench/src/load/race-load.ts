@@ -100,23 +100,23 @@ async function produce(how: keyof typeof CALLS): Promise<void> {
   const { callers, records } = CALLS[how]
   const send = await client.producer(target, given.codec as RaceCodec)
   const values = valuesOf(bytes)
-  const beganMs = systemClock.monotonicMs()
-  const warmMs = beganMs + Number(given.seconds) * 1000 * WARM_UP_SHARE
-  const endMs = beganMs + Number(given.seconds) * 1000
-  let from: Reading | null = null
-  let count = 0
-  let warmUpCount = 0
-  const call = async (_: unknown, caller: number): Promise<void> => {
-    for (let at = caller; systemClock.monotonicMs() < endMs; at += callers) {
-      await send(records === 1 ? [values[at % values.length]!] : values.slice(0, records))
-      count += records
-      if (from !== null || systemClock.monotonicMs() < warmMs) continue
-      from = reading()
-      warmUpCount = count
+  // Each phase awaits all its calls. Otherwise the work of those in flight would count for the next phase.
+  const sendFor = async (share: number): Promise<number> => {
+    const endMs = systemClock.monotonicMs() + Number(given.seconds) * 1000 * share
+    let count = 0
+    const call = async (_: unknown, caller: number): Promise<void> => {
+      for (let at = caller; systemClock.monotonicMs() < endMs; at += callers) {
+        await send(records === 1 ? [values[at % values.length]!] : values.slice(0, records))
+        count += records
+      }
     }
+    await Promise.all(Array.from({ length: callers }, call))
+    return count
   }
-  await Promise.all(Array.from({ length: callers }, call))
-  print({ messages: count - warmUpCount, allMessages: count }, from!)
+  const warmUpCount = await sendFor(WARM_UP_SHARE)
+  const from = reading()
+  const messages = await sendFor(1 - WARM_UP_SHARE)
+  print({ messages, allMessages: warmUpCount + messages }, from)
 }
 
 async function consume(): Promise<void> {

@@ -23,7 +23,9 @@ interface Workload extends StoreOptions {
 
 export const RECORDS_RATE = 'records/s'
 const VALUE_BYTES = 1024
-const PRODUCE_MS = 2000
+const ROUND_MS = 3000
+/** Only Ottla's server is compiled while it runs. */
+const OTTLA_WARM_UP_ROUND_MS = 8000
 const READ_RECORDS = 300_000
 
 export function rivalRowName({ replicas, durability, act }: Workload): string {
@@ -69,9 +71,10 @@ function contenderOf(bench: Workbench, store: StreamStore, workload: Workload): 
   const open: Contender['open'] = async (stack) => {
     const modules = await store.install()
     const servers = await store.start(stack, workload)
-    return async () => {
+    return async (purpose) => {
+      const durationMs = purpose === 'warm-up' && store.name === OTTLA ? OTTLA_WARM_UP_ROUND_MS : ROUND_MS
       const samples: Sample[] = []
-      for (const client of clients) samples.push(await measure(bench, servers, { client, modules, act }))
+      for (const client of clients) samples.push(await measure(bench, servers, { client, modules, act, durationMs }))
       const rates = samples.map((sample) => sample[RECORDS_RATE]!)
       const byClient = clients.length === 1 ? [] : clients.map((client, at) => [`${client} ${RECORDS_RATE}`, rates[at]])
       return { ...samples[rates.indexOf(Math.max(...rates))], ...Object.fromEntries(byClient) }
@@ -83,11 +86,16 @@ function contenderOf(bench: Workbench, store: StreamStore, workload: Workload): 
 async function measure(
   bench: Workbench,
   servers: StoreServers,
-  { client, modules, act }: Pick<Workload, 'act'> & { client: StreamClient; modules: string },
+  {
+    client,
+    modules,
+    act,
+    durationMs,
+  }: Pick<Workload, 'act'> & { client: StreamClient; modules: string; durationMs: number },
 ): Promise<Sample> {
   const topic = bench.newName()
   await using stream = await servers.create(topic)
-  const amounts = { seconds: bench.count(PRODUCE_MS) / 1000, messages: bench.count(READ_RECORDS) }
+  const amounts = { seconds: bench.count(durationMs) / 1000, messages: bench.count(READ_RECORDS) }
   const run = (more: Argv) =>
     runRacer({ client, modules, bootstrap: stream.address, topic, partitions: 1, bytes: VALUE_BYTES, ...amounts }, more)
   if (act === 'read') await run(['--fill'])
