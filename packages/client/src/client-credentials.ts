@@ -18,8 +18,8 @@ export interface ClientCredentialsOptions {
   readonly parameters?: Readonly<Record<string, string>>
   /**
    * Whether the id and the secret are URL-encoded in the Authorization header, like Java's
-   * `sasl.oauthbearer.header.urlencode`. By default, they are sent as they are, and then encoded if the provider refuses
-   * them.
+   * `sasl.oauthbearer.header.urlencode`. By default, they are sent as they are, and then encoded if the provider
+   * rejects them.
    */
   readonly urlEncode?: boolean
   /** TLS options for the provider, such as its private `ca`. Default: the public CAs that Node trusts. */
@@ -42,7 +42,7 @@ const NAMES = {
  * credentials grant. It renews a token after 80 % of its lifetime. While the provider is down, it returns the last token
  * until that expires, and obeys `Retry-After` for up to 10 minutes. A request times out after 10 seconds.
  *
- * The function rejects with AuthenticationError if the provider refuses the credentials. This call throws if an option
+ * The function rejects with AuthenticationError if the provider rejects the credentials. This call throws if an option
  * is missing, or if the URL is invalid or insecure.
  */
 export function clientCredentials(options: ClientCredentialsOptions): () => Promise<string> {

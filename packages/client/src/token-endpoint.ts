@@ -17,13 +17,13 @@ export interface TokenRequest {
   readonly parameters?: Readonly<Record<string, string>>
   /**
    * Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Providers differ in what
-   * they expect. With null, credentials that are refused as they are get a second try with the encoding.
+   * they expect. With null, credentials that are rejected as they are get a second try with the encoding.
    */
   readonly encodes: boolean | null
   readonly tls?: ClientTls
 }
 
-/** The errors with which a provider refuses a client (RFC 6749, 4.1.2.1 and 5.2, and RFC 8707). */
+/** The errors with which a provider rejects a client (RFC 6749, 4.1.2.1 and 5.2, and RFC 8707). */
 const REFUSALS: readonly unknown[] = [
   'invalid_request',
   'invalid_client',
@@ -126,7 +126,7 @@ function tokenIn({ status, body }: HttpReply, nowMs: number): IssuedToken | null
 }
 
 /**
- * After the URL has worked, only an OAuth error is a refusal, and any other page comes from a proxy whose provider is
+ * After the URL has worked, only an OAuth error is a rejection, and any other page comes from a proxy whose provider is
  * down. At first, such a page means that the URL is wrong.
  */
 function errorOf({ status, body }: HttpReply, { url, hasWorked }: { url: URL; hasWorked: boolean }): Error {

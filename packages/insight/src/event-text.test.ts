@@ -60,7 +60,7 @@ const CASES: [event: Partial<RecentEvent>, text: string][] = [
   [{ cause: 'offsets-reset', ...topic }, 'a (h), which is not a member, reset t.'],
   [
     { cause: 'commit-rejected', error: 'STALE_MEMBER_EPOCH' },
-    'A commit of a (h) was refused, because the group had rebalanced. Its records may be read again.',
+    'A commit of a (h) was rejected, because the group had rebalanced. Its records may be read again.',
   ],
   [{ cause: 'session-expired', timeoutMs: 90_000 }, 'a (h) was removed: no heartbeat for 90 s.'],
   [{ cause: 'offsets-deleted', partitionCount: 2 }, 'a (h) deleted the offsets of hidden topics.'],

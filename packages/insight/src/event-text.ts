@@ -139,9 +139,9 @@ export const ENGLISH_EVENTS: EventLanguage = {
     'instance-conflict': (words) =>
       `${words.who} ${was(words)} fenced, because another process uses the group.instance.id ${words.event.instanceId}.`,
     'commit-rejected': ({ who, event }) =>
-      `A commit of ${who} was refused, because ${COMMIT_REJECTIONS[event.error ?? ''] ?? `of ${event.error}`}. Its records ${isCommitFinal(event) ? 'are' : 'may be'} read again.`,
+      `A commit of ${who} was rejected, because ${COMMIT_REJECTIONS[event.error ?? ''] ?? `of ${event.error}`}. Its records ${isCommitFinal(event) ? 'are' : 'may be'} read again.`,
     'reset-rejected': ({ who }) =>
-      `A commit of ${who}, which is not a member, was refused, because the group had members.`,
+      `A commit of ${who}, which is not a member, was rejected, because the group had members.`,
     'offsets-reset': ({ who, moves }) => `${who}, which is not a member, reset ${moves}.`,
     'offsets-deleted': ({ who, places }) =>
       `${who} deleted ${places === '' ? 'the group and its offsets' : `the offsets of ${places}`}.`,

@@ -7,7 +7,7 @@ import { configFor, DEFAULTS, type StartOptions } from '@ottla/broker/options'
 
 /** The entries that show a directory to be that of a broker, or of the brokers of `--brokers`. */
 const SIGNS_OF_DATA = ['meta.properties', 'broker-1']
-/** The values in Kafka's sample files. Nobody has chosen them, and the system deletes what they hold. */
+/** The values in Kafka's sample files. No operator chose them, and the system deletes what they hold. */
 const SAMPLES = ['/tmp/kafka-logs', '/tmp/kraft-combined-logs', '/tmp/kraft-broker-logs']
 
 /**

@@ -10,7 +10,7 @@
  *    SQLite tracks its open files, and rejects a second lock in the same process.
  * 2. `journal_mode = MEMORY` must come first. Otherwise SQLite creates the file `.lock-journal`.
  * 3. SQLite reports ENOLCK, as on NFS without a lock manager, like a lock that is held. Only the lock of a new file
- *    tells them apart.
+ *    distinguishes them.
  */
 import { join } from 'node:path'
 import { fs } from '../node-modules.ts'

@@ -1,7 +1,7 @@
 /**
  * Finds the events of groups that a response shows: rejected commits and joins, and deleted offsets. A response reveals
  * only committed state, and also has the errors of requests that never reach a state machine. A denied request causes no
- * event, so nobody writes to the history of a group that they may not use.
+ * event, so no user writes to the history of a group that they may not use.
  */
 import {
   type AnyApi,

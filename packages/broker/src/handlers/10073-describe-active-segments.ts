@@ -6,7 +6,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type Handler, type ServedApi, serve } from './request/handler.ts'
 
-/** Nobody misses the space of a smaller segment. */
+/** The space of a smaller segment is negligible. */
 const LARGE_BYTES_MIN = 512 * 1024
 /** A producer's clock may be this far ahead without a noticeable delay of retention. */
 const SKEW_MS_MAX = 60_000

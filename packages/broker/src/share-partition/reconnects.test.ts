@@ -82,7 +82,7 @@ test('an acknowledgement that is being stored is neither kept nor undone', async
   assert.deepEqual((await b.fetch()).acquired, [])
 })
 
-test('requests on a connection that the member has given up change nothing', async () => {
+test('requests on a connection that the member has abandoned change nothing', async () => {
   const { fixture, a, b, reconnect } = await holding()
   const waiting = a.send({ maxWaitMs: 500 })
   await fixture.time.settle()

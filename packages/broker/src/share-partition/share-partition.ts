@@ -423,7 +423,7 @@ export class SharePartition implements PartitionListener {
   /** When the index of delayed records has to be stored, in monotonic ms. Infinity if it has not changed. */
   get #indexWriteMs(): number {
     const version = this.#records?.indexVersion ?? null
-    // Without a consumer, nobody reads the due times again, and retention needs them.
+    // Without a consumer, nothing reads the due times again, and retention needs them.
     const isImproved = this.#isLeaving && this.#savedIndex.hadInFlight && this.spansInFlight === 0
     if (version === null || (version === this.#savedIndex.version && !isImproved)) return Infinity
     return this.#isLeaving ? 0 : this.#savedIndex.nextMs

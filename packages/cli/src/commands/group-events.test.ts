@@ -91,7 +91,7 @@ test(
     }
     assert.deepEqual((await explain()).sort(), [
       '1 ottla-client (client) was removed again and again, and the group committed nothing new in between.',
-      '3 A commit of ottla-client (client) was refused, because it was no longer a member. Its records are read again.',
+      '3 A commit of ottla-client (client) was rejected, because it was no longer a member. Its records are read again.',
       '3 ottla-client (client) joined.',
       '3 ottla-client (client) was removed: no heartbeat for 6 s. It held a:0, a:1.',
       'A member without heartbeats has ended or is blocked, or one record takes longer than its session timeout.',

@@ -30,7 +30,7 @@ export async function findObstacles(
     return null
   }
   const [unread, blocking] = await Promise.all([
-    unreadTopics(access, group).catch(failed('topics that nobody reads')),
+    unreadTopics(access, group).catch(failed('unassigned topics')),
     group.type === 'share' ? null : blockingTransactions(access, partitions).catch(failed('open transactions')),
   ])
   return { unassignedTopics: unread?.unassigned ?? [], missingTopics: unread?.missing ?? [], blockedBy: blocking ?? [] }

@@ -11,7 +11,7 @@ import { learnAddresses } from '../cluster/cluster-state.ts'
 import { withStoppedBrokers } from '../cluster/omissions.ts'
 import type { ClientGap, Completeness } from '../views.ts'
 
-/** The timeout of one response. It is longer than that of the health views, because a busy broker has the most to tell. */
+/** The timeout of one response. It is longer than that of the health views, because a busy broker reports the most. */
 export const PAGE_MS_MAX = 5_000
 
 /** The fields that DescribeClients and DescribeEvents share. */

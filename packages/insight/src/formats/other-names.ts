@@ -4,7 +4,7 @@ import type { parseProtobuf } from '@ottla/schemas/protobuf'
 
 type Type = ReturnType<typeof parseProtobuf>['messages'][number]
 
-/** By the field's decoded name. Fields of different types that share a name are not told apart. */
+/** By the field's decoded name. Fields of different types that share a name are not distinguished. */
 export type OtherNames = ReadonlyMap<string, readonly string[]>
 
 /** The aliases of fields, which are their names before a renaming. */

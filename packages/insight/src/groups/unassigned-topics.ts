@@ -1,4 +1,4 @@
-/** Finds the topics to which members subscribe, but which nobody reads. */
+/** Finds the topics to which members subscribe, but which none reads. */
 import { describeTopics, type GroupDescription } from '@ottla/client/admin'
 import { onTopic } from '../access/known-permissions.ts'
 import { GROUP_MS_MAX, type GroupAccess } from './group-lag.ts'

@@ -298,7 +298,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'closing-not-signalled',
     focus: 'queues',
-    what: 'Handlers are not told that the deadline of close has passed',
+    what: 'Handlers are not notified that the deadline of close has passed',
     edits: [{ file: 'client/src/consumer/share/share-record.ts', from: 'this.#held.abort(reason)', to: '' }],
   },
   {

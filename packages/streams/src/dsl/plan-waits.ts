@@ -33,7 +33,7 @@ export function planWaits(graph: Graph, groups: readonly Node[][]): TaskWaits[] 
   })
 }
 
-/** Whether the table can reach the end of its backlog while the inputs of the stream stand still. */
+/** Whether the table can reach the end of its backlog while the inputs of the stream are paused. */
 export function canWait(graph: Graph, { stream, table }: Pick<TableJoin, 'stream' | 'table'>): boolean {
   const needed = neededFor(graph, { nodes: [table], heldWith: (node) => [node] })
   return !triggersOf(graph, stream).some((input) => needed.includes(input))

@@ -38,7 +38,7 @@ export abstract class TimedOperator {
   /** The section of the store that may have spilled entries. An operator sets it when it spills one. */
   protected spilledSection: string | null
   /**
-   * Whether the watermark stands still until the input ends, so that no record of the run is late. Only operators that
+   * Whether the watermark is held until the input ends, so that no record of the run is late. Only operators that
    * drop late records set it: timers and expiries must keep their place among the records.
    */
   protected waitsForEnd = false

@@ -243,7 +243,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
     },
     internal.map(({ id }) => id),
   )
-  // The defaults come first, because another controller could not tell that the topic has grown.
+  // The defaults come first, because another controller could not detect that the topic has grown.
   return [...minimums.values(), ...sets]
 }
 

@@ -174,7 +174,7 @@ export class TransactionMachine implements Machine {
     const other = this.#producers.get(name)
     const decision = decideInitProducerId(present, request, context)
     const decided = this.#applyDecision(decision, ticket, request)
-    // A producer that sends its own epoch replaces nobody.
+    // A producer that sends its own epoch replaces no other producer.
     if (decision.kind !== 'changed' || present === undefined || expected !== null) return decided
     const cause = present.state === 'Ongoing' ? 'transaction-fenced' : 'producer-replaced'
     return { ...decided, events: [{ cause, name, client: sender, principal: sender?.principal, other }] }

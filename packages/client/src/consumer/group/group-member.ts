@@ -580,7 +580,7 @@ class RebalanceCallbacks {
   }
 }
 
-/** Omits the error's message, which may quote a record, because whoever may describe the group sees the reason. */
+/** Omits the error's message, which may quote a record, because anyone who may describe the group sees the reason. */
 function leaveReason(error: Error): string {
   if (error instanceof DisposedError) return 'the consumer was closed'
   return error instanceof ProcessingTimeoutError

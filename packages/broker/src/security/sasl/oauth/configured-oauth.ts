@@ -76,7 +76,7 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
   }
 }
 
-/** Providers sign the tokens of all their tenants with the same keys, so only the issuer tells the tenants apart. */
+/** Providers sign the tokens of all their tenants with the same keys, so only the issuer identifies the tenant. */
 function issuerOf({ setting }: OauthSources): string | null {
   const [name, allowed] = ['sasl.oauthbearer.expected.issuer', 'sasl.oauthbearer.allow.unverified.issuer']
   const issuer = setting(name)?.trim() || null
