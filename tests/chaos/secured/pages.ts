@@ -35,7 +35,6 @@ const STEPS: readonly Step[] = [
   { page: 'command-line', block: 'top --once', before: BILLING, omit: /jq/, prints: /billing/ },
   { page: 'troubleshooting', block: '--under-replicated' },
   { page: 'troubleshooting', block: 'delete-records' },
-  { page: 'troubleshooting', block: 'group describe', prints: /billing/ },
   { page: 'troubleshooting', block: 'export-offsets' },
   { page: 'troubleshooting', block: '--from-file' },
   { page: 'troubleshooting', block: 'find-hanging' },

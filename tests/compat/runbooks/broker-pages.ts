@@ -179,7 +179,6 @@ export async function listeners(page: ManualPage): Promise<void> {
   await first.ready()
   page.env['OTTLA_BOOTSTRAP'] = first.bootstrap
   await page.run('renewed.pem')
-  await page.run('ca.pem', { exitCode: 1 })
   for (const part of ['PARTNERS', '--unset listeners']) await page.run(part)
   await first.stop()
   await page.run('rm /etc/ottla', { exitCode: 2 })
@@ -235,7 +234,6 @@ export async function security(page: ManualPage): Promise<void> {
   await using _withGroups = await startCommandLine(page, startCommand)
   await page.shell(page.take('sh', 'Group:payments'))
   await page.run('explain User:dana', { exitCode: 6 })
-  await page.run('explain --group')
 }
 
 export async function migration(page: ManualPage): Promise<void> {

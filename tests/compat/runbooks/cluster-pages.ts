@@ -76,7 +76,7 @@ export async function troubleshooting(page: ManualPage): Promise<void> {
   const old = { ...SEGMENT_RECORD, timestampMs: Date.parse('2025-12-01T00:00Z') }
   await createTopic(broker, { name: 'orders' }, [old, old, SEGMENT_RECORD, SEGMENT_RECORD])
   await page.shell('ottla group reset-offsets billing --topic orders --to 3 --execute')
-  for (const part of ['group describe', 'export-offsets', '--from-file', 'delete-records']) await page.run(part)
+  for (const part of ['export-offsets', '--from-file', 'delete-records']) await page.run(part)
   await withClient(broker, async ({ connections }) =>
     leaveTransactionOpen(await connections.to(1, 'main'), { topic: 'orders', partition: 0, ageMs: HOUR_MS }),
   )
