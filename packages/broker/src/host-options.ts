@@ -12,13 +12,19 @@
  * The dot keeps the first broker, of any version, from mistaking these directories for partitions.
  */
 import type { Disk } from '@ottla/base/disk'
-import { BROKERS_PER_HOST_MAX, type BrokerConfig, ConfigError, HOST_ID_STEP, parseMetadataStore } from '@ottla/config'
+import {
+  BROKERS_PER_HOST_MAX,
+  type BrokerConfig,
+  ConfigError,
+  HOST_ID_STEP,
+  HOST_PORT_STEP,
+  parseMetadataStore,
+} from '@ottla/config'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 import { movedListeners, movedPort } from './cluster-options.ts'
 import { bracketed, configFor, type StartOptions } from './start-options.ts'
 
 const SETTING = 'brokers.per.host'
-const PORT_STEP = 10
 const PORT_MAX = 65_535
 const CORDONED = 'cordoned.log.dirs'
 
@@ -68,14 +74,14 @@ function problemOf(config: BrokerConfig): string | null {
 function checkPorts(slots: readonly number[], { listeners }: BrokerConfig, httpPort: number): void {
   const ports = slots
     .flatMap((slot) => [
-      ...listeners.map(({ bindPort }) => movedPort(bindPort, slot * PORT_STEP)),
+      ...listeners.map(({ bindPort }) => movedPort(bindPort, slot * HOST_PORT_STEP)),
       movedPort(httpPort, slot),
     ])
     .filter((port) => port !== 0)
   const wrong = ports.find((port, i) => port > PORT_MAX || ports.indexOf(port) !== i)
   if (wrong === undefined) return
   const reason = `port ${wrong} ${wrong > PORT_MAX ? 'is out of range' : 'would be used twice'}`
-  const rule = `Each broker adds ${PORT_STEP} to the ports of the listeners, and 1 to that of --http`
+  const rule = `Each broker adds ${HOST_PORT_STEP} to the ports of the listeners, and 1 to that of --http`
   throw new ConfigError([`Cannot start ${slots.length} brokers on this host: ${reason}. ${rule}`])
 }
 
@@ -85,7 +91,7 @@ function optionsOfSlot(
   { slot, isRetiring }: { readonly slot: number; readonly isRetiring: boolean },
 ): StartOptions {
   const { advertise: _, http, ...others } = options
-  const [id, offset] = [String(idOf(config, slot)), slot * PORT_STEP]
+  const [id, offset] = [String(idOf(config, slot)), slot * HOST_PORT_STEP]
   const { bindPort, advertisedHost, advertisedPort } = config.listeners[0]!
   const hasAddress = options.host !== undefined || options.port !== undefined
   const advertise = `${bracketed(advertisedHost)}:${movedPort(advertisedPort, offset)}`

@@ -53,7 +53,7 @@ export {
   storeNamesOf,
 } from './metadata-store.ts'
 export { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'
-export { BROKERS_PER_HOST_MAX, GROUPS_CLAIM, HOST_ID_STEP, REQUIRED_CLAIMS } from './ottla-keys.ts'
+export { BROKERS_PER_HOST_MAX, GROUPS_CLAIM, HOST_ID_STEP, HOST_PORT_STEP, REQUIRED_CLAIMS } from './ottla-keys.ts'
 export { patternSize } from './pattern-size.ts'
 export { validatesChecksumOnly, validationProblem } from './produce-validation.ts'
 export {

@@ -17,6 +17,8 @@ export const REQUIRED_CLAIMS = 'sasl.oauthbearer.required.claims'
 export const BROKERS_PER_HOST_MAX = 64
 /** The difference between the ids of consecutive brokers of a host. */
 export const HOST_ID_STEP = 1000
+/** The difference between the ports of their listeners. */
+export const HOST_PORT_STEP = 10
 
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   ...TOPIC_DEFAULTS,

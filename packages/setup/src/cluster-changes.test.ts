@@ -51,7 +51,10 @@ for (const [update, told] of [
     /names kafka1 twice/,
   ],
   [outside('a', 'b'), /pass --outside kafka3=/],
-  [outside('a', 'b', 'a:9094'), /Two hosts have the outside address a:9094/],
+  [outside('a', 'b', 'a:9094'), /Two brokers would have the outside address a:9094/],
+  [{ ...outside('a', 'b', 'a:9104'), ...set('brokers.per.host', '2') }, /outside address a:9104/],
+  [{ ...outside('a', 'b', 'c:65526'), ...set('brokers.per.host', '2') }, /kafka3 is too high/],
+  [{ host: 'kafka1' }, /--host needs/],
   ...['c:0', 'c:65536', 'c:', '::1', '0.0.0.0'].map(
     (wrong) => [outside('a', 'b', wrong), /not NAME or NAME:PORT/] as const,
   ),

@@ -1,6 +1,6 @@
 /** Applies the options of `ottla setup update` to the description of a cluster. It is pure, and throws SetupError. */
 import { errorMessageOf, isAddress, propertiesText } from '@ottla/base'
-import { isEveryAddress, isSecret } from '@ottla/config'
+import { HOST_PORT_STEP, isEveryAddress, isSecret } from '@ottla/config'
 import { AGREED_SETTINGS, checkSettingsOf, comparable, isFixed, OF_ONE_HOST } from './broker-settings.ts'
 import { type Cluster, type Host, isHostName, PORTS } from './host-file.ts'
 import { SetupError } from './setup-error.ts'
@@ -25,10 +25,13 @@ export interface Changes {
 }
 
 const PORT_MAX = 65_535
+const PORT_RULE = `Each further broker of a host adds ${HOST_PORT_STEP} to its port`
 
 export function withChanges(before: Cluster, changes: Changes): Cluster {
   const { set = [], unset = [], imported, adminPassword } = changes
   const only = changes.host === undefined ? null : hostNamed(before, changes.host).name
+  if (only !== null && set.length + unset.length === 0 && imported === undefined)
+    throw new SetupError('--host needs --set, --unset or --import')
   let cluster = withAddresses(before, changes)
   if (adminPassword !== undefined)
     cluster = { ...cluster, passwords: { ...cluster.passwords, admin: storable(adminPassword) } }
@@ -47,6 +50,7 @@ export function withChanges(before: Cluster, changes: Changes): Cluster {
       changes.note?.(`${host.name} keeps its own ${name}. To remove that, pass: --host ${host.name} --unset ${name}`)
   }
   for (const host of cluster.hosts) checkSettingsOf({ cluster, host }, names)
+  checkOutside(cluster)
   return cluster
 }
 
@@ -188,7 +192,6 @@ function withAddresses(before: Cluster, { names = [], outside = [] }: Changes): 
       )
     }
   }
-  checkOutside(cluster)
   return cluster
 }
 
@@ -208,13 +211,16 @@ function outsideIn(text: string): Host['outside'] {
 }
 
 /** A client must reach every broker, each at an address of its own. */
-function checkOutside({ hosts }: Cluster): void {
-  if (hosts.every(({ outside }) => outside === null)) return
-  const addresses = hosts.map(({ name, outside }) => {
+function checkOutside(cluster: Cluster): void {
+  if (cluster.hosts.every(({ outside }) => outside === null)) return
+  const addresses = cluster.hosts.flatMap((host) => {
+    const { name, outside } = host
     if (outside === null) throw new SetupError(`Outside clients must reach all hosts: pass --outside ${name}=ADDRESS`)
-    return `${outside.name}:${outside.port}`
+    const length = Number(settingsIn(serverProperties({ cluster, host })).get('brokers.per.host') ?? 1)
+    if (outside.port + (length - 1) * HOST_PORT_STEP > PORT_MAX)
+      throw new SetupError(`The outside port of ${name} is too high for ${length} brokers. ${PORT_RULE}`)
+    return Array.from({ length }, (_, slot) => `${outside.name}:${outside.port + slot * HOST_PORT_STEP}`)
   })
   const twice = addresses.find((address, index) => addresses.indexOf(address) !== index)
-  if (twice !== undefined)
-    throw new SetupError(`Two hosts have the outside address ${twice}. Give them different ports`)
+  if (twice !== undefined) throw new SetupError(`Two brokers would have the outside address ${twice}. ${PORT_RULE}`)
 }
