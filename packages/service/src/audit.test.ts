@@ -41,3 +41,19 @@ test("a rejection has the caller's address, and not the query, which may contain
     })
   }
 })
+
+test("a denial names the topic of a console's or a gateway's route, and only then the missing permission", () => {
+  for (const [url, permission, expected] of [
+    ['/api/v1/topics/orders/records?x=1', 'Read', { topic: 'orders', permission: 'Read' }],
+    ['/topics/%6Fr%64ers%ff', undefined, { topic: 'orders%ff' }],
+    ['/queues/mails', undefined, { topic: 'mails' }],
+    ['/groups/topics/a', 'Read', {}],
+    ['/topics/', 'Read', {}],
+  ] as const) {
+    const { caller, status, method, path, ...denied } = rejectionOf(
+      { ...REQUEST, url },
+      { status: 403, user: 'ann', permission },
+    )!
+    assert.deepEqual(denied, expected, url)
+  }
+})

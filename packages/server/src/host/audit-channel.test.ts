@@ -34,3 +34,46 @@ test('a change whose thread ends before it reports the result has an unknown out
 test('a change is rejected in a process whose broker does not serve', async () => {
   await assert.rejects(connected({ isRecording: false }).sender.begin(CALLER, CHANGES), { status: 503 })
 })
+
+test('reads and rejections reach the trail with their caller, their service and what was denied', () => {
+  const calls: unknown[][] = []
+  const [accessedInConsole, failed, login] = ['access', 'denial', 'login'].map(
+    (kind) =>
+      (...args: unknown[]) =>
+        calls.push([kind, ...args]),
+  )
+  let trail: unknown = { accessedInConsole, failed, login }
+  const receiver = new AuditReceiver({ service: 'console', trail: () => trail as ServiceTrail })
+  const sender = new AuditSender((message) => assert.equal(receiver.receive(message), null))
+  const caller = { ...CALLER, fullName: 'Ann Lee', groups: ['Group:ops'] }
+  const access = {
+    operation: 'GET /',
+    activity: 'read',
+    resource: { type: 'topic', name: 't' },
+    status: 'success',
+  } as const
+  const send = (): void => {
+    sender.accessed(caller, access)
+    for (const named of [{}, { topic: 't' }, { topic: 't', permission: 'Read' }])
+      sender.rejected({ caller, status: 403, method: 'GET', path: '/p', ...named })
+  }
+  send()
+  trail = null
+  send()
+  const { user: _, ...rest } = caller
+  const actor = { ...rest, principal: 'User:ann', port: 0, clientId: '' }
+  const denial = {
+    activity: 'denied',
+    status: 'failure',
+    code: '403',
+    isRoutine: true,
+    service: 'console',
+    operation: 'GET',
+  }
+  assert.deepEqual(calls, [
+    ['access', actor, { ...access, service: 'console' }],
+    ['denial', actor, { ...denial, resource: { type: 'route', name: '/p' } }],
+    ['denial', actor, { ...denial, resource: access.resource, route: '/p' }],
+    ['denial', actor, { ...denial, resource: { ...access.resource, data: { permission: 'Read' } }, route: '/p' }],
+  ])
+})
