@@ -108,6 +108,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'foreign/result-line',
         ),
         ...within('tests/chaos', 'faults/ledger', 'growth/snapshot', 'hosts/tally'),
+        'tests/chaos/kafka-suites/histories',
         'tests/chaos/hosts/verdict',
         ...within('tests/compat', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
         'tests/mutation/mutation-report',
