@@ -3,12 +3,15 @@
  * `Map`, changing one topic would copy all topics.
  *
  * The large layer is immutable and shared by all copies. The small layer holds later changes. A copy merges the two
- * when the square of the small layer's size exceeds the size of the large layer. So in a map of N entries each change
- * copies about √N entries on average, and two successive versions can be compared by their small layers alone.
+ * once the copies of the small layer have together cost as much as that merge. So in a map of N entries, a version with
+ * K changes copies about √(NK) entries on average, and two successive versions can be compared by their small layers
+ * alone.
  */
 
 /** The tombstone that marks a removed entry in the small layer. */
 const REMOVED = Symbol('removed')
+
+const EMPTY: ReadonlyMap<never, never> = new Map<never, never>()
 
 type Small<Key, Value> = ReadonlyMap<Key, Value | typeof REMOVED>
 
@@ -17,28 +20,34 @@ interface Layers<Key, Value> {
   readonly small: Small<Key, Value>
   /** The changes that were merged into the shared base layer when it was created. */
   readonly merged: Small<Key, Value> | null
+  /** The entries of small layers that have been copied since the last merge. */
+  readonly copied: number
 }
 
 export class LayeredMap<Key, Value extends object> implements ReadonlyMap<Key, Value> {
   readonly #large: ReadonlyMap<Key, Value>
   readonly #merged: Small<Key, Value> | null
   readonly #small: Map<Key, Value | typeof REMOVED>
+  readonly #copied: number
   #size: number
 
-  private constructor({ large, small, merged }: Layers<Key, Value>, size: number) {
+  private constructor({ large, small, merged, copied }: Layers<Key, Value>, size: number) {
     this.#large = large
     this.#merged = merged
     this.#small = new Map(small)
+    this.#copied = copied
     this.#size = size
   }
 
-  /** Returns a copy that the caller may modify until it is shared. */
-  static copyOf<Key, Value extends object>(map: ReadonlyMap<Key, Value>): LayeredMap<Key, Value> {
+  /** Returns a copy that the caller may modify until it is shared. Without a map, the result is empty. */
+  static copyOf<Key, Value extends object>(map: ReadonlyMap<Key, Value> = EMPTY): LayeredMap<Key, Value> {
     if (!(map instanceof LayeredMap)) {
-      return new LayeredMap({ large: new Map(map), small: new Map(), merged: null }, map.size)
+      const large = map.size === 0 ? EMPTY : new Map(map)
+      return new LayeredMap<Key, Value>({ large, small: EMPTY, merged: null, copied: 0 }, map.size)
     }
-    const isSmall = map.#small.size ** 2 <= map.#large.size
-    return new LayeredMap(isSmall ? map.#layers : map.#merge(), map.size)
+    const copied = map.#copied + map.#small.size
+    const layers = { large: map.#large, small: map.#small, merged: map.#merged, copied }
+    return new LayeredMap(copied <= map.#large.size ? layers : map.#merge(), map.size)
   }
 
   get size(): number {
@@ -92,17 +101,13 @@ export class LayeredMap<Key, Value extends object> implements ReadonlyMap<Key, V
     return this.entries()
   }
 
-  get #layers(): Layers<Key, Value> {
-    return { large: this.#large, small: this.#small, merged: this.#merged }
-  }
-
   #merge(): Layers<Key, Value> {
     const large = new Map(this.#large)
     for (const [key, value] of this.#small) {
       if (value === REMOVED) large.delete(key)
       else large.set(key, value)
     }
-    return { large, small: new Map(), merged: this.#small }
+    return { large, small: EMPTY, merged: this.#small, copied: 0 }
   }
 
   /** Returns the keys that may have changed since `before`, or null if they cannot be derived from the layers. */
