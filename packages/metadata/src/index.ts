@@ -1,7 +1,7 @@
 /** The metadata store interface, the document formats, and the metadata image built from the documents. */
 
 export { type Uuid, ZERO_UUID } from '@ottla/protocol'
-export { findAcls } from './image/acl-filters.ts'
+export { findAcls } from './image/acl-index.ts'
 export { DeletedTopics } from './image/deleted-topics.ts'
 export { DocumentError } from './image/document-fields.ts'
 export {

@@ -98,19 +98,25 @@ class Grants {
 
 /** The ACLs of one resource pattern. Immutable. */
 class Pattern {
-  readonly acls: readonly Acl[]
-  readonly byPrincipal = new Map<string, Grants>()
+  readonly byPrincipal: ReadonlyMap<string, Grants>
   #denials: Grants | null = null
 
-  constructor(acls: readonly Acl[]) {
-    this.acls = acls
-    for (const [principal, own] of Map.groupBy(acls, (acl) => acl.principal))
-      this.byPrincipal.set(principal, new Grants(own))
+  /** The cost of a change does not depend on the ACLs of other principals. */
+  constructor(before: Pattern | undefined, changed: readonly Acl[], removed: ReadonlySet<Acl>) {
+    const byPrincipal = LayeredMap.copyOf(before?.byPrincipal)
+    for (const [principal, own] of Map.groupBy(changed, (acl) => acl.principal)) {
+      const acls = [...(byPrincipal.get(principal)?.acls ?? []), ...own].filter((acl) => !removed.has(acl))
+      if (acls.length === 0) byPrincipal.delete(principal)
+      else byPrincipal.set(principal, new Grants(acls))
+    }
+    this.byPrincipal = byPrincipal
   }
 
   /** The DENY ACLs of all principals. */
   get denials(): Grants {
-    this.#denials ??= new Grants(this.acls.filter(({ permission }) => permission === 'deny'))
+    this.#denials ??= new Grants([
+      ...this.byPrincipal.values().flatMap(({ acls }) => acls.filter(({ permission }) => permission === 'deny')),
+    ])
     return this.#denials
   }
 }
@@ -274,7 +280,7 @@ export class AclRules implements AccessRules {
     this.#patterns = changedTypes(new Map(), { added: [...acls], removed: [] })
   }
 
-  /** Returns the rules after a change. The cost is proportional to the number of ACLs on the changed resources only. */
+  /** Returns the rules after a change. The cost depends on the changed ACLs, and hardly on the others. */
   with(change: AclChange): AclRules {
     const rules = new AclRules([], this.#options)
     rules.#patterns = changedTypes(this.#patterns, change)
@@ -353,12 +359,10 @@ function changedPatterns(before: PatternsByName, { added, removed }: AclChange):
   if (isEmpty({ added, removed })) return before
   const after = LayeredMap.copyOf(before)
   const gone = new Set(removed)
-  const newByName = Map.groupBy(added, ({ resourceName }) => resourceName)
-  for (const name of new Set([...added, ...removed].map(({ resourceName }) => resourceName))) {
-    const remaining = (before.get(name)?.acls ?? []).filter((acl) => !gone.has(acl))
-    const acls = [...remaining, ...(newByName.get(name) ?? [])]
-    if (acls.length === 0) after.delete(name)
-    else after.set(name, new Pattern(acls))
+  for (const [name, changed] of Map.groupBy([...added, ...removed], ({ resourceName }) => resourceName)) {
+    const pattern = new Pattern(before.get(name), changed, gone)
+    if (pattern.byPrincipal.size === 0) after.delete(name)
+    else after.set(name, pattern)
   }
   return after
 }
@@ -375,7 +379,7 @@ function changedPrincipals(
   if (isEmpty({ added, removed })) return before
   const after = LayeredMap.copyOf(before)
   for (const [principal, acls] of Map.groupBy([...added, ...removed], (acl) => acl.principal)) {
-    const grants = LayeredMap.copyOf(before.get(principal)?.byName ?? new Map<string, Grants>())
+    const grants = LayeredMap.copyOf(before.get(principal)?.byName)
     for (const { resourceName: name } of acls) {
       const own = patterns.get(name)?.byPrincipal.get(principal)
       if (own === undefined) grants.delete(name)

@@ -5,6 +5,7 @@
 import { assert, LayeredMap } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
 import type { Change, Snapshot } from '../store/metadata-store.ts'
+import { type ChangedAcl, changedIndex } from './acl-index.ts'
 import * as documents from './documents.ts'
 import { applyToHistory } from './history.ts'
 import {
@@ -53,6 +54,7 @@ class Draft {
   readonly #image: Mutable<MetadataImage>
   readonly #topicDocuments = new Map<Uuid, { document: documents.TopicDocument; revision: number } | null>()
   readonly #changedPartitions = new Set<Uuid>()
+  readonly #changedAcls: ChangedAcl[] = []
 
   constructor(before: MetadataImage) {
     this.#before = before
@@ -122,11 +124,7 @@ class Draft {
         set(this.#writable('configs'), change.key.slice('configs/'.length), configOf(change))
         return
       case 'acls':
-        set(
-          this.#writable('acls'),
-          change.key,
-          change.value === null ? null : documents.decodeAcl(change.key, change.value),
-        )
+        this.#applyAcl(change)
         return
       case 'scram':
         set(
@@ -162,8 +160,17 @@ class Draft {
   finish(revision: number): MetadataImage {
     const touched = new Set([...this.#topicDocuments.keys(), ...this.#changedPartitions])
     for (const id of touched) this.#assembleTopic(id)
+    if (this.#changedAcls.length > 0) this.#image.aclIndex = changedIndex(this.#before.aclIndex, this.#changedAcls)
     this.#image.revision = revision
     return this.#image
+  }
+
+  #applyAcl({ key, value }: Change): void {
+    const isRemoved = value === null
+    const acl = isRemoved ? this.#image.acls.get(key) : documents.decodeAcl(key, value)
+    if (acl === undefined) return
+    set(this.#writable('acls'), key, isRemoved ? null : acl)
+    this.#changedAcls.push({ key, acl, isRemoved })
   }
 
   #applyPartitions(id: Uuid, first: number, change: Change): void {

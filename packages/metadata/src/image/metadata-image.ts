@@ -5,6 +5,7 @@
  */
 import type { Acl, QuotaEntity, Uuid } from '@ottla/protocol'
 import type { ScramMechanism } from '@ottla/protocol/sasl'
+import { type AclIndex, EMPTY_ACL_INDEX } from './acl-index.ts'
 import { type History, NO_HISTORY } from './history.ts'
 
 /** The value of `leader` in a partition without a leader. */
@@ -353,6 +354,8 @@ export interface MetadataImage {
   readonly configs: ReadonlyMap<string, ConfigImage>
   /** The ACLs, by document key. */
   readonly acls: ReadonlyMap<string, Acl>
+  /** The same ACLs, for `findAcls`. */
+  readonly aclIndex: AclIndex
   /** The client quotas, by document key. */
   readonly quotas: ReadonlyMap<string, QuotasImage>
   /** The SCRAM credentials, keyed by `scramUserKey`. */
@@ -390,6 +393,7 @@ export const emptyImage: MetadataImage = {
   uncleanElectionRevision: 0,
   configs: new Map(),
   acls: new Map(),
+  aclIndex: EMPTY_ACL_INDEX,
   quotas: new Map(),
   scramUsers: new Map(),
   auditRuns: new Map(),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { aclKey, emptyImage, encodeAcl } from '@ottla/metadata'
+import { aclKey, applyRevision, emptyImage, encodeAcl } from '@ottla/metadata'
 import { type Acl, type AclFilter, ProtocolError } from '@ottla/protocol'
 import { planCreateAcls, planDeleteAcls } from './acl-plans.ts'
 
@@ -15,7 +15,12 @@ const aclOf = (resourceName: string): Acl => ({
 })
 const [A, B, C] = [aclOf('a'), aclOf('b'), aclOf('c')]
 const ANY: AclFilter = { ...A, resourceName: null }
-const imageOf = (acls: readonly Acl[]) => ({ ...emptyImage, acls: new Map(acls.map((acl) => [aclKey(acl), acl])) })
+const imageOf = (acls: readonly Acl[]) =>
+  applyRevision(
+    emptyImage,
+    1,
+    acls.map((acl) => ({ key: aclKey(acl), value: encodeAcl(), revision: 1 })),
+  )
 const TOO_MANY = new ProtocolError('INVALID_REQUEST', 'A request may change at most 10000 ACLs')
 
 test('an ACL is created unless it exists, or occurs earlier in the request', () => {

@@ -10,11 +10,11 @@ const ACLS_CHANGED_MAX = 10_000
 /** Returns one plan for each ACL. An ACL that already exists, or occurs twice in the request, is created only once. */
 export function planCreateAcls(image: MetadataImage, acls: readonly Acl[]): (Plan<null> | ProtocolError)[] {
   if (acls.length > ACLS_CHANGED_MAX) return acls.map(tooMany)
-  const known = new Set(image.acls.keys())
+  const planned = new Set<string>()
   return acls.map((acl) => {
     const key = aclKey(acl)
-    if (known.has(key)) return { sets: [], success: null }
-    known.add(key)
+    if (image.acls.has(key) || planned.has(key)) return { sets: [], success: null }
+    planned.add(key)
     return { sets: [{ ifRevision: [], puts: [{ key, value: encodeAcl() }], deletes: [] }], success: null }
   })
 }

@@ -55,26 +55,50 @@ export const JOINED_PARTITIONS_BYTES_MAX = 16 * 1024
 
 /** Packs the plans into few commits, preserving the order of each plan's sets. */
 export function pack(plans: readonly (readonly ChangeSet[])[]): PackedCommit[] {
-  return packWhile(plans, (set) => fits(set) && partitionsBytes(set) <= JOINED_PARTITIONS_BYTES_MAX)
+  return packUpTo(plans, JOINED_PARTITIONS_BYTES_MAX)
 }
 
-function partitionsBytes({ puts }: ChangeSet): number {
+function partitionsBytesOf({ puts }: ChangeSet): number {
   return puts.reduce((bytes, { key, value }) => bytes + (key.startsWith('partitions/') ? value.length : 0), 0)
 }
 
-function packWhile(plans: readonly (readonly ChangeSet[])[], mayJoin: (joined: ChangeSet) => boolean): PackedCommit[] {
-  const commits: { set: ChangeSet; finishes: number[] }[] = []
+/** A commit that is being filled. Its totals are kept, so that adding a set does not cost a pass over the others. */
+interface OpenCommit {
+  set: ChangeSet
+  readonly finishes: number[]
+  readonly written: Set<string>
+  bytes: number
+  partitionsBytes: number
+}
+
+function packUpTo(plans: readonly (readonly ChangeSet[])[], partitionsBytesMax: number): PackedCommit[] {
+  const commits: OpenCommit[] = []
   for (const [i, sets] of plans.entries()) {
     for (const set of sets) {
-      assert(fits(set), 'A change set must fit into one commit')
+      const written = new Set(writtenKeys(set))
+      const next = { set, finishes: [], written, bytes: changeSetBytes(set), partitionsBytes: partitionsBytesOf(set) }
+      assert(fits(set, next.bytes), 'A change set must fit into one commit')
       const last = commits.at(-1)
-      const joined = last === undefined || overlap(last.set, set) ? null : join(last.set, set)
-      if (last !== undefined && joined !== null && mayJoin(joined)) last.set = joined
-      else commits.push({ set, finishes: [] })
+      if (last === undefined || !absorb(last, next, partitionsBytesMax)) commits.push(next)
     }
     if (sets.length > 0) commits.at(-1)!.finishes.push(i)
   }
-  return commits
+  return commits.map(({ set, finishes }) => ({ set, finishes }))
+}
+
+/**
+ * Adds `next` to `last`, or returns false. One commit must not write a key twice. If two such sets are committed
+ * separately, the second commit conflicts, because the first has changed the key's revision.
+ */
+function absorb(last: OpenCommit, next: OpenCommit, partitionsBytesMax: number): boolean {
+  const set = join(last.set, next.set)
+  const bytes = last.bytes + next.bytes
+  const partitionsBytes = last.partitionsBytes + next.partitionsBytes
+  if (!fits(set, bytes) || partitionsBytes > partitionsBytesMax || !next.written.isDisjointFrom(last.written))
+    return false
+  Object.assign(last, { set, bytes, partitionsBytes })
+  for (const key of next.written) last.written.add(key)
+  return true
 }
 
 /**
@@ -87,23 +111,14 @@ export function splitChangeSet({ ifRevision, puts, deletes }: ChangeSet): Change
     ...puts.map((put) => ({ ifRevision: compared.get(put.key) ?? [], puts: [put], deletes: [] })),
     ...deletes.map((key) => ({ ifRevision: compared.get(key) ?? [], puts: [], deletes: [key] })),
   ]
-  return packWhile(
+  return packUpTo(
     single.map((set) => [set]),
-    fits,
+    Number.POSITIVE_INFINITY,
   ).map(({ set }) => set)
 }
 
-function fits(set: ChangeSet): boolean {
-  return changeSetOperations(set) <= SET_OPERATIONS_MAX && changeSetBytes(set) <= SET_BYTES_MAX
-}
-
-/**
- * Whether two sets write the same key, which one commit must not do. If the sets are committed separately, the second
- * commit conflicts, because the first has changed the key's revision.
- */
-function overlap(first: ChangeSet, second: ChangeSet): boolean {
-  const written = new Set(writtenKeys(first))
-  return writtenKeys(second).some((key) => written.has(key))
+function fits(set: ChangeSet, bytes: number): boolean {
+  return changeSetOperations(set) <= SET_OPERATIONS_MAX && bytes <= SET_BYTES_MAX
 }
 
 function writtenKeys({ puts, deletes }: ChangeSet): string[] {
