@@ -48,7 +48,7 @@ interface RenameOptions {
 
 export class DeletedDirectories {
   readonly #options: DeletedDirectoriesOptions
-  #closings: Promise<unknown> = Promise.resolve()
+  #closings: Promise<void> = Promise.resolve()
   /**
    * For each path, a promise that resolves when the directory's log is closed and its rename has succeeded or failed.
    */
@@ -64,7 +64,7 @@ export class DeletedDirectories {
   /** Starts closing the logs immediately. Resolves when they are closed and the directories renamed. */
   remove(gone: readonly DeletedDirectory[], delayMs: number): Promise<void> {
     const closed = this.#takeNames(gone, { areLogsOpen: true }).then((left) => this.#removeLater(gone, left, delayMs))
-    this.#closings = Promise.all([this.#closings, closed])
+    this.#closings = Promise.all([this.#closings, closed]).then(() => {})
     return closed
   }
 
