@@ -191,11 +191,19 @@ test('--check accepts valid settings without opening the port, the data director
   using directory = new TempDirectory('check')
   await using running = await Broker.start({ storage: 'memory', port: 0 })
   const args = ['start', '--check', '--data', directory.of('data'), '--listen', running.bootstrap]
+  const replicated = ['--set', 'offsets.topic.replication.factor=2']
+  assert.match((await run(OTTLA, [...args, ...replicated])).errors, /a single broker cannot create __consumer_offsets/)
   for (const more of [
     ['--brokers', '2'],
     ['--set', `metadata.store=etcd://${await reserveAddress()}`],
   ]) {
-    const { exitCode, output, errors } = await run(OTTLA, [...args, ...more, '--set', 'num.io.threads=8'])
+    const { exitCode, output, errors } = await run(OTTLA, [
+      ...args,
+      ...more,
+      ...replicated,
+      '--set',
+      'num.io.threads=8',
+    ])
     assert.deepEqual([exitCode, String(output)], [0, 'The settings are valid\n'], errors)
     assert.match(errors, /num\.io\.threads has no effect/)
   }

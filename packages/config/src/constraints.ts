@@ -13,6 +13,10 @@ const RACK_AWARE_SELECTOR = 'org.apache.kafka.common.replica.RackAwareReplicaSel
 
 const INT_MAX = 2 ** 31 - 1
 
+/** The limits of any topic. */
+const SEGMENT_BYTES_MIN = 1_048_576
+const NEW_TOPIC_PARTITIONS_MAX = 10_000
+
 const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 
 const RULES = [
@@ -26,6 +30,7 @@ const RULES = [
   connections,
   authorizer,
   audit,
+  internalTopics,
   groups,
   shareGroups,
   streamsGroups,
@@ -158,7 +163,21 @@ function* authorizer(config: BrokerConfig): Generator<string> {
   }
 }
 
+/** Kafka accepts these values, and then cannot create the topic, so that no coordinator ever starts. */
+function* internalTopics(config: BrokerConfig): Generator<string> {
+  for (const prefix of ['offsets.topic', 'transaction.state.log', 'share.coordinator.state.topic']) {
+    const [segment, partitions] = [`${prefix}.segment.bytes`, `${prefix}.num.partitions`]
+    if (config.int(segment) < SEGMENT_BYTES_MIN)
+      yield `Cannot use ${segment}=${config.text(segment)}: a topic needs at least ${SEGMENT_BYTES_MIN}`
+    if (config.int(partitions) > NEW_TOPIC_PARTITIONS_MAX)
+      yield `Cannot use ${partitions}=${config.text(partitions)}: a new topic may have at most ${NEW_TOPIC_PARTITIONS_MAX}`
+  }
+}
+
 function* groups(config: BrokerConfig): Generator<string> {
+  yield* atMost(config, 'group.min.session.timeout.ms', 'group.max.session.timeout.ms')
+  if (config.int('offset.metadata.max.bytes') < 0)
+    yield 'Cannot use "offset.metadata.max.bytes" below 0: no offset could be committed'
   yield* timing(config, 'consumer')
   for (const item of config.list('group.consumer.assignors')) {
     if (assignorName(item) === null)

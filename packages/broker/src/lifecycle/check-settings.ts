@@ -3,7 +3,13 @@
  * keytabs and password files, and the ACLs and the level in its own metadata. It binds no port, and takes no lock.
  */
 import { errorMessageOf } from '@ottla/base'
-import { type BrokerConfig, type IgnoredKey, type MetadataStoreLocation, parseMetadataStore } from '@ottla/config'
+import {
+  type BrokerConfig,
+  ConfigError,
+  type IgnoredKey,
+  type MetadataStoreLocation,
+  parseMetadataStore,
+} from '@ottla/config'
 import { CLUSTER_KEY, FEATURES_KEY, imageOf, type MetadataImage, type StoreEntry } from '@ottla/metadata'
 import { STORE_FILE_NAME } from '@ottla/metadata/thread'
 import { readCopies } from '../cluster/history/copy-files.ts'
@@ -36,6 +42,7 @@ export async function checkSettings(
     image: () => ({ scramUsers: new Map(), tokens: new Map() }),
     hasPeers: hasLocalPeers || store.type !== 'embedded',
   }
+  if (!shared.hasPeers) checkSingleBroker(config)
   await using opened = new AsyncDisposableStack()
   for (const { name, securityProtocol } of config.listeners) {
     const isBetweenBrokers = shared.hasPeers && name === config.interBrokerListenerName
@@ -44,6 +51,14 @@ export async function checkSettings(
   if (options.http?.tls === true) opened.use(await httpTls(ports, shared.config))
   await checkAccess(config, sharedDirectory, ports)
   return ignored
+}
+
+/** A start does not reject this, because an existing topic keeps the replicas that it has. */
+function checkSingleBroker(config: BrokerConfig): void {
+  const name = 'offsets.topic.replication.factor'
+  if (!config.isSet(name) || config.int(name) === 1) return
+  const reason = 'a single broker cannot create __consumer_offsets, so no group could work. Remove the setting'
+  throw new ConfigError([`Cannot use ${name}=${config.text(name)}: ${reason}`])
 }
 
 async function checkAccess(
