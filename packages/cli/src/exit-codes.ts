@@ -29,6 +29,7 @@ const CODES: Readonly<Record<string, number>> = {
   AddressError: EXIT_USAGE,
   TlsSettingsError: EXIT_USAGE,
   TextDecodingError: EXIT_USAGE,
+  FileTooLargeError: EXIT_USAGE,
   ServiceError: EXIT_USAGE,
   INVALID_REGULAR_EXPRESSION: EXIT_USAGE,
   BrokersUnreachableError: EXIT_UNREACHABLE,

@@ -8,6 +8,7 @@ export {
   explainAccess,
 } from './admin/access.ts'
 export { type AclOutcome, type AclQuery, deleteAcls, listAcls } from './admin/acls.ts'
+export type { ItemOutcome } from './admin/admin-error.ts'
 export type { AdminOptions, Outcome } from './admin/call.ts'
 export {
   alterGroupOffsets,
@@ -21,7 +22,6 @@ export {
   deleteRecords,
   deleteTopics,
   electLeaders,
-  type ItemOutcome,
   incrementalAlterConfigs,
   removeMembers,
   resetGroupOffsets,

@@ -40,8 +40,15 @@ export class ApiVersionTable {
   readonly #ranges: ReadonlyMap<number, readonly [min: number, max: number]>
   /** Finalized levels by feature name. */
   readonly features: ReadonlyMap<string, number>
+  /** The broker closes the connection on a larger request. Only Ottla reports this limit. */
+  readonly requestBytesMax: number
 
-  constructor(ranges: ReadonlyMap<number, readonly [min: number, max: number]>, features: ReadonlyMap<string, number>) {
+  constructor(
+    ranges: ReadonlyMap<number, readonly [min: number, max: number]>,
+    features: ReadonlyMap<string, number>,
+    requestBytesMax = Number.POSITIVE_INFINITY,
+  ) {
+    this.requestBytesMax = requestBytesMax
     this.#ranges = ranges
     this.features = features
   }
@@ -115,5 +122,5 @@ function softwareAt(version: number) {
 function tableOf(response: ResponseOf<typeof ApiVersions>): ApiVersionTable {
   const ranges = new Map(response.apiKeys.map((range) => [range.apiKey, [range.minVersion, range.maxVersion] as const]))
   const features = new Map(response.finalizedFeatures.map((feature) => [feature.name, feature.maxVersionLevel]))
-  return new ApiVersionTable(ranges, features)
+  return new ApiVersionTable(ranges, features, response.requestBytesMax > 0 ? response.requestBytesMax : undefined)
 }

@@ -14,6 +14,7 @@ import {
   correlationIdOf,
   decodeResponse,
   encodeRequest,
+  ProtocolError,
   type RequestInputOf,
   type ResponseOf,
   Writer,
@@ -43,6 +44,9 @@ const REQUEST_TIMEOUT_MS = 30_000
 const IN_FLIGHT_MAX = 100
 const WAITING_MAX = 10_000
 const FRAME_BYTES_MAX = 256 * 1024 * 1024
+const SIZE_PREFIX_BYTES = 4
+/** A smaller request is within the limits on bytes and on list items of any usual broker. */
+const LARGE_REQUEST_BYTES = 16 * 1024
 const CORRELATION_ID_MAX = 0x7fff_ffff
 /**
  * Brokers reject more frequent re-authentications, which become due when a token is about to expire and has not been
@@ -181,7 +185,7 @@ export class BrokerConnection {
   /**
    * Sends a request and resolves with its response, even if the response contains error codes. Rejects with
    * ConnectionClosedError, RequestTimeoutError, UnsupportedVersionError, OverloadError, RangeError or EncodeError for
-   * an invalid value, or the signal's reason.
+   * an invalid value, ProtocolError MESSAGE_TOO_LARGE for a request that is too large to be sent, or the signal's reason.
    */
   async request<A extends AnyApi>(
     api: A,
@@ -245,6 +249,7 @@ export class BrokerConnection {
       isLogin,
       deadlineMs,
       correlationId: -1,
+      sizeBytes: 0,
       isAbandoned: false,
     }
     this.#start(pending)
@@ -325,6 +330,14 @@ export class BrokerConnection {
       pending.response.reject(withFieldName(error, pending))
       return
     }
+    pending.sizeBytes = parts.reduce((sum, { length }) => sum + length, -SIZE_PREFIX_BYTES)
+    const { requestBytesMax } = this.#versions
+    if (pending.sizeBytes > requestBytesMax) {
+      const reason = `it has ${pending.sizeBytes} bytes, and the broker's socket.request.max.bytes is ${requestBytesMax}`
+      const message = `Cannot send a ${api.name} request to ${this.address}: ${reason}`
+      pending.response.reject(new ProtocolError('MESSAGE_TOO_LARGE', message))
+      return
+    }
     this.#correlationId = correlationId === CORRELATION_ID_MAX ? 0 : correlationId + 1
     pending.correlationId = correlationId
     this.#pending.send(pending)
@@ -401,13 +414,21 @@ export class BrokerConnection {
   }
 
   #onStreamClosed(error: Error | null): void {
-    // A broker that requires authentication closes the connection on the first unauthenticated request other than
-    // ApiVersions.
-    const isFirst = this.#pending.next?.correlationId === this.#firstRequestId
-    const hint = isFirst ? ' on the first request; check whether the broker requires SASL authentication' : ''
-    const reason = error === null ? `the broker closed the connection${hint}` : error.message
+    const reason = error?.message ?? 'the broker closed the connection'
     const options = error === null ? {} : { cause: error }
-    this.#close(new ConnectionClosedError(`Connection to ${this.address} was lost: ${reason}`, options))
+    this.#close(
+      new ConnectionClosedError(`Connection to ${this.address} was lost: ${reason}${this.#hint(error)}`, options),
+    )
+  }
+
+  /** Brokers reject some requests by closing the connection, so the unanswered request is the only clue. */
+  #hint(error: Error | null): string {
+    const { next } = this.#pending
+    if (next === undefined) return ''
+    if (next.sizeBytes >= LARGE_REQUEST_BYTES)
+      return ` during a ${next.api.name} request of ${next.sizeBytes} bytes; if that repeats, check the broker's log and its limits on requests, such as socket.request.max.bytes`
+    const isFirst = error === null && next.correlationId === this.#firstRequestId
+    return isFirst ? ' on the first request; check whether the broker requires SASL authentication' : ''
   }
 
   /** Closes the connection. Only the first reason is recorded, and all pending requests fail with it. */

@@ -11,6 +11,7 @@ import type { ActiveTime, Clock, Timers } from '@ottla/base/time'
 import { type ErrorName, errorName, ProtocolError, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Metadata as MetadataApi } from '@ottla/protocol/apis/03-metadata.ts'
 import { unlessAborted } from './abort.ts'
+import { inBatches } from './admin/batches.ts'
 import { UNRESPONSIVE_MS } from './broker-endpoint.ts'
 import type { Broker, Connections } from './connections.ts'
 import { ConnectionClosedError, OverloadError } from './errors.ts'
@@ -127,6 +128,11 @@ export class Metadata {
     return this.#ageMsMax
   }
 
+  /** When the last refresh of all topics ended, in monotonic ms. */
+  get refreshedMs(): number {
+    return this.#refreshedMs
+  }
+
   /** The cluster id. Null before the first response, or if the brokers do not report one. */
   get clusterId(): string | null {
     return this.#clusterId
@@ -145,6 +151,11 @@ export class Metadata {
     const known = this.#topics.get(name)
     if (known?.error === GONE) this.#goneMs.set(name, this.#clock.monotonicMs())
     return known
+  }
+
+  /** Whether a topic that was in use was last reported not to exist. Unlike `topic`, this does not delay its eviction. */
+  isGone(name: string): boolean {
+    return (this.#topics.get(name)?.error ?? GONE) === GONE
   }
 
   /** Returns the cached leader of the partition if that broker is in the cluster. Sends no request. */
@@ -227,9 +238,13 @@ export class Metadata {
     await this.lookUp(unknown, { autoCreate: false, ...options })
   }
 
-  /** Fetches the metadata of these topics in one request, whether or not they are cached. */
+  /** Fetches the metadata of these topics in one request if they fit, whether or not they are cached. */
   async lookUp(names: readonly string[], options: { autoCreate: boolean; signal?: AbortSignal }): Promise<void> {
-    if (names.length > 0) await this.#learn(await this.#request(names, options), options)
+    const send = async (some: readonly string[]): Promise<never[]> => {
+      await this.#learn(await this.#request(some, options), options)
+      return []
+    }
+    await inBatches(names, { send, weightMax: TOPICS_MAX })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -242,7 +257,8 @@ export class Metadata {
     const options = { autoCreate: false, signal: this.#disposing.signal }
     this.#forgetGone()
     try {
-      await this.#learn(await this.#request([...this.#topics.keys()], options), options)
+      if (this.#topics.size > 0) await this.lookUp([...this.#topics.keys()], options)
+      else await this.#learn(await this.#request([], options), options)
     } finally {
       this.#refreshedMs = this.#clock.monotonicMs()
     }
@@ -308,8 +324,10 @@ export class Metadata {
     this.#controllerId = response.controllerId
     this.#connections.setBrokers(new Map(response.brokers.map((broker) => [broker.nodeId, broker satisfies Broker])))
     const reported = response.topics.flatMap((topic) => (topic.name === null ? [] : [toTopic(topic.name, topic)]))
-    const others = reported.filter((topic) => this.#hasNewTopicId(topic))
-    for (const topic of reported) if (!others.includes(topic)) this.#learnTopic(topic.name, topic)
+    const { same = [], others = [] } = Object.groupBy(reported, (topic) =>
+      this.#hasNewTopicId(topic) ? 'others' : 'same',
+    )
+    for (const topic of same) this.#learnTopic(topic.name, topic)
     if (others.length === 0) return
     for (const topic of await this.#confirmed(others, signal)) this.#learnTopic(topic.name, topic)
   }
@@ -336,8 +354,8 @@ export class Metadata {
       const response = await this.#requestWithTimeout(names, { autoCreate: false, nodeId, ...abort }).catch(() => null)
       return response?.topics.map(({ topicId }) => topicId) ?? []
     })
-    const reported = (await Promise.all(queries)).flat()
-    const countOf = (topicId: string | undefined): number => reported.filter((id) => id === topicId).length
+    const reported = Map.groupBy((await Promise.all(queries)).flat(), (id): string | undefined => id)
+    const countOf = (topicId: string | undefined): number => reported.get(topicId)?.length ?? 0
     return topics.filter(({ name, topicId }) => {
       const newCount = countOf(topicId)
       const known = countOf(this.#topics.get(name)?.topicId)

@@ -9,6 +9,7 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { abortOf } from './abort.ts'
 import { checkList } from './admin/forms.ts'
 import type { Client } from './client.ts'
+import { isUsable } from './metadata.ts'
 import { backoffMs, isRetriable } from './retry.ts'
 import { checkNames, WAIT } from './unknown-options.ts'
 
@@ -68,11 +69,31 @@ export async function listOffsets(
 ): Promise<OffsetAnswer[]> {
   checkNames('listOffsets', options, { ...WAIT, isolation: true })
   checkList('listOffsets', queries)
+  return (await lookUpAll(client, queries, { options, skipsMissing: false })) as OffsetAnswer[]
+}
+
+/**
+ * Like `listOffsets`, for a view of topics that may be deleted meanwhile. The result is null for a partition that does
+ * not exist.
+ */
+export async function listExistingOffsets(
+  client: Client,
+  queries: readonly OffsetQuery[],
+  options: OffsetOptions = {},
+): Promise<(OffsetAnswer | null)[]> {
+  return await lookUpAll(client, queries, { options, skipsMissing: true })
+}
+
+async function lookUpAll(
+  client: Client,
+  queries: readonly OffsetQuery[],
+  lookup: Omit<LookupContext, 'results'>,
+): Promise<(OffsetAnswer | null)[]> {
   for (const query of queries) checkSpec(query)
-  const deadlineMs = client.activeTime.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)
-  const results = new Map<OffsetQuery, OffsetAnswer>()
-  for (const round of roundsOf(queries)) await queryUntil(client, round, { results, options, deadlineMs })
-  return queries.map((query) => results.get(query)!)
+  const deadlineMs = client.activeTime.monotonicMs() + (lookup.options.timeoutMs ?? TIMEOUT_MS)
+  const results = new Map<OffsetQuery, OffsetAnswer | null>()
+  for (const round of roundsOf(queries)) await queryUntil(client, round, { ...lookup, results, deadlineMs })
+  return queries.map((query) => results.get(query) ?? null)
 }
 
 /** Validates the offset spec at run time. Otherwise a null timestamp would resolve to the start of the log. */
@@ -97,8 +118,9 @@ function roundsOf(queries: readonly OffsetQuery[]): OffsetQuery[][] {
 }
 
 interface LookupContext {
-  readonly results: Map<OffsetQuery, OffsetAnswer>
+  readonly results: Map<OffsetQuery, OffsetAnswer | null>
   readonly options: OffsetOptions
+  readonly skipsMissing: boolean
 }
 
 async function queryUntil(
@@ -154,18 +176,32 @@ async function refreshed(client: Client, options: OffsetOptions): Promise<void> 
 /** Sends one request to each leader. Stores the results, and returns the first error or null. */
 async function queryLeaders(client: Client, queries: readonly OffsetQuery[], context: LookupContext): Promise<unknown> {
   const byLeader = new Map<number, OffsetQuery[]>()
-  let error: unknown = null
+  const { metadata } = client
+  const names = new Set(queries.map(({ topic }) => topic))
+  const unknown = [...names].filter((name) => !isUsable(metadata.topic(name)))
+  let error: unknown = unknown.length === 0 ? null : await lookUpTopics(client, unknown, context.options)
   for (const query of queries) {
-    const leader = client.metadata.leader(query.topic, query.partition)
-    if (leader === undefined) error ??= await missingLeader(client, query, context.options)
-    else getOrInsert(byLeader, leader.leaderId, () => []).push(query)
+    const leader = metadata.leader(query.topic, query.partition)
+    if (leader !== undefined) getOrInsert(byLeader, leader.leaderId, () => []).push(query)
+    else if (context.skipsMissing && metadata.topic(query.topic)?.error === 'UNKNOWN_TOPIC_OR_PARTITION')
+      context.results.set(query, null)
+    else error ??= await missingLeader(client, query, context)
   }
   const rounds = [...byLeader].map(([leaderId, some]) => queryLeader(client, { leaderId, queries: some }, context))
   for (const outcome of await Promise.all(rounds)) error ??= outcome
   return error
 }
 
-async function missingLeader(client: Client, query: OffsetQuery, options: OffsetOptions): Promise<unknown> {
+/** Fetches the metadata of all topics in one request. Returns its error, or null. */
+function lookUpTopics(client: Client, names: readonly string[], options: OffsetOptions): Promise<unknown> {
+  return client.metadata.lookUp(names, { autoCreate: false, ...abortOf(options) }).then(
+    () => null,
+    (error: unknown) => error,
+  )
+}
+
+async function missingLeader(client: Client, query: OffsetQuery, context: LookupContext): Promise<unknown> {
+  const { options, results } = context
   const { topic: name, partition } = query
   try {
     const find = async () => await client.metadata.find(name, { timeoutMs: 0, autoCreate: false, ...abortOf(options) })
@@ -174,6 +210,10 @@ async function missingLeader(client: Client, query: OffsetQuery, options: Offset
       // The partition may have been added meanwhile.
       await client.metadata.refresh(abortOf(options))
       topic = await find()
+    }
+    if (partition >= topic.partitions.length && context.skipsMissing) {
+      results.set(query, null)
+      return null
     }
     if (partition >= topic.partitions.length) {
       const text = `Topic "${name}" has no partition ${partition}: it has ${topic.partitions.length}, numbered from 0`
@@ -219,7 +259,7 @@ type TopicResponses = readonly {
 function collectResults(
   queries: readonly OffsetQuery[],
   topics: TopicResponses,
-  results: Map<OffsetQuery, OffsetAnswer>,
+  results: LookupContext['results'],
 ): unknown {
   const rows = new Map(
     topics.flatMap(({ name, partitions }) => partitions.map((row) => [`${name} ${row.partitionIndex}`, row])),

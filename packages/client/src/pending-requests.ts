@@ -18,6 +18,8 @@ export interface Pending {
   readonly isLogin: boolean
   readonly deadlineMs: number
   correlationId: number
+  /** The encoded size without its prefix, once the request is sent. */
+  sizeBytes: number
   /** Whether the caller has aborted the request. Its response is still read, and then discarded. */
   isAbandoned: boolean
 }

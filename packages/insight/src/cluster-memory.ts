@@ -3,8 +3,8 @@
  * counts, from which rates are computed. There is no background refresh.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
-import { type Client, listOffsets } from '@ottla/client'
-import type { LogDirectory, TopicDescription } from '@ottla/client/admin'
+import type { Client } from '@ottla/client'
+import { type LogDirectory, listExistingOffsets, type TopicDescription } from '@ottla/client/admin'
 import { KnownPermissions } from './access/known-permissions.ts'
 import { RESPONSE_MS_MAX } from './cluster/log-directories.ts'
 import { ProblemHistory } from './cluster/problem-identity.ts'
@@ -155,13 +155,14 @@ function bytesOf(led: readonly LedPartition[], directories: readonly LogDirector
     .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }
 
-async function endsOf(client: Client, led: readonly { topic: string; partition: number }[]): Promise<number> {
-  const ends = await listOffsets(
+/** Returns the sum of the end offsets, or null if a topic has just been deleted. */
+async function endsOf(client: Client, led: readonly { topic: string; partition: number }[]): Promise<number | null> {
+  const ends = await listExistingOffsets(
     client,
     led.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const })),
     { timeoutMs: RESPONSE_MS_MAX },
   )
-  return ends.reduce((sum, { offset }) => sum + offset, 0)
+  return ends.includes(null) ? null : ends.reduce((sum, end) => sum + end!.offset, 0)
 }
 
 /**

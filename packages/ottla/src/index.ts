@@ -47,7 +47,7 @@ export {
   type TypedRecord,
   TypedTopic,
 } from '@ottla/client'
-export { AdminError } from '@ottla/client/admin/changes'
+export { AdminError } from '@ottla/client/admin/admin-error'
 export * from '@ottla/client/admin/public'
 export { type ClientCredentialsOptions, clientCredentials } from '@ottla/client/client-credentials'
 export type {

@@ -5,7 +5,7 @@
 // biome-ignore-all lint/style/noRestrictedGlobals: A program handles its arguments, signals and exit code.
 
 import { isUtf8 } from 'node:buffer'
-import { decodeProperties, decodeText, markedEncoding, nearest, util, withLineFeeds } from '@ottla/base'
+import { decodeProperties, decodeText, markedEncoding, nearest, readSmallFile, util, withLineFeeds } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { type Logger, type LogLevel, NodeLogger } from '@ottla/base/logging'
 import { DiskWatchdog, schedulerStats } from '@ottla/base/process'
@@ -273,7 +273,7 @@ function readConfigFile(name: string, logger: NodeLogger): string {
 
 function readArgumentFile(name: string, decode: (bytes: Buffer, name: string) => string): string {
   try {
-    return decode(new NodeDisk().readFile(name), name)
+    return decode(readSmallFile(new NodeDisk(), name), name)
   } catch (error) {
     throw new UsageError((error as Error).message)
   }

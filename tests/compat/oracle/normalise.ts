@@ -145,6 +145,7 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   dueIndex: [null],
   finished: [null],
   groupSessionTimeoutMs: [-1],
+  requestBytesMax: [-1],
   repeatsLastDelivery: [false],
   reconnectGraceMs: [0],
   keptRecords: [[]],

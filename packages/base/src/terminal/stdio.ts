@@ -7,7 +7,8 @@
  * such as a full disk, loses output, and `outputFailure` returns that error.
  */
 import { createReadStream } from 'node:fs'
-import { readFile, stat } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
+import { checkFileSize, readWhole } from '../file-size.ts'
 
 export interface Stdio {
   /** Yields the chunks of standard input. The caller owns each chunk. */
@@ -19,8 +20,8 @@ export interface Stdio {
   file(path: string): AsyncIterable<Buffer>
   /** Whether the path is a regular file, which can be read twice, unlike a pipe. Rejects like `file`. */
   isRegularFile(path: string): Promise<boolean>
-  /** The content of a small file. Rejects like `file`. */
-  wholeFile(path: string): Promise<Buffer>
+  /** The content of a file. Rejects like `file`, or with FileTooLargeError. */
+  wholeFile(path: string, bytesMax: number): Promise<Buffer>
   /**
    * Writes to standard output. Returns null if the caller can continue at once. Otherwise returns a promise that
    * resolves when the reader has caught up, or when the output has closed.
@@ -56,7 +57,7 @@ export function processStdio(): Stdio {
     input: () => process.stdin as AsyncIterable<Buffer>,
     file: fileChunks,
     isRegularFile: async (path) => (await stat(path)).isFile(),
-    wholeFile: (path) => readFile(path),
+    wholeFile,
     write: (bytes) => {
       if (closed.signal.aborted || process.stdout.write(bytes)) return null
       return waitForOutput(closed.signal, (done) => process.stdout.once('drain', done))
@@ -68,6 +69,12 @@ export function processStdio(): Stdio {
     errorIsTerminal: process.stderr.isTTY === true,
     outputClosed: closed.signal,
   }
+}
+
+async function wholeFile(path: string, bytesMax: number): Promise<Buffer> {
+  // The read reports a file that is missing or unreadable.
+  checkFileSize(path, (await stat(path).catch(() => null))?.size ?? 0, bytesMax)
+  return await readWhole(fileChunks(path), path, bytesMax)
 }
 
 /** Opens the file lazily on the first read, because a stream error before there is a reader would crash the process. */

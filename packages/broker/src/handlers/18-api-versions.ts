@@ -33,7 +33,7 @@ const PRODUCE_KEY = 0
 const PRODUCE_ADVERTISED_FROM = 0
 
 export function apiVersions(
-  parts: Pick<BrokerParts, 'brokerId' | 'image' | 'features'>,
+  parts: Pick<BrokerParts, 'brokerId' | 'config' | 'image' | 'features'>,
   served: () => readonly Versions[],
 ): ServedApi<typeof ApiVersions> {
   const handle: Handler<typeof ApiVersions> = (context, request) => {
@@ -61,6 +61,9 @@ export function apiVersions(
         .filter(([, level]) => level > 0)
         .map(([name, level]) => ({ name, maxVersionLevel: level, minVersionLevel: level })),
       knowsCaller: caller !== null,
+      ...(context.clientSoftwareName === OWN_CLIENT && {
+        requestBytesMax: parts.config().int('socket.request.max.bytes'),
+      }),
     }
   }
   // ApiVersions is exempt from quotas, because other brokers also send it before they can be distinguished from

@@ -2,36 +2,33 @@
  * Plans the changes to ACLs. Deny rules are created before allow rules and deleted after them, so that no intermediate
  * state permits what both the old and the new ACLs deny.
  */
-import { type Acl, listAcls } from '@ottla/client/admin'
+import { type Acl, aclIdentity, distinctAcls, listAcls } from '@ottla/client/admin'
 import { ruleText } from '@ottla/insight/access'
 import { addAcls, errorsOf, removeAcls } from '@ottla/insight/changes'
-import { throwFirst } from '../exit-codes.ts'
-import type { Change, Planning } from './change.ts'
+import { type Change, PartlyDoneError, type Planning } from './change.ts'
 
 export async function aclChanges(declared: readonly Acl[], { client, signal, prune }: Planning): Promise<Change[]> {
-  const [wanted, existing] = [byKey(declared), byKey(await listAcls(client, {}, { signal }))]
-  const creations = missingFrom(existing, wanted).map((acl): Change => {
-    const execute = async () => throwFirst(errorsOf(await addAcls(client, [acl], { signal })))
-    return { action: 'create', ...described(acl), execute }
-  })
-  const unlisted = prune.has('acls') ? missingFrom(wanted, existing).toReversed() : []
-  const deletions = unlisted.map((acl): Change => {
-    const execute = async () => throwFirst(errorsOf(await removeAcls(client, [acl], { signal })))
-    return { action: 'delete', ...described(acl), execute }
-  })
-  return [...creations, ...deletions]
+  const existing = await listAcls(client, {}, { signal })
+  const changesOf = (action: 'create' | 'delete', acls: readonly Acl[]): Change[] => {
+    const execute = async () => {
+      const result = await (action === 'create' ? addAcls : removeAcls)(client, acls, { signal })
+      if (result.failed.length > 0) throw new PartlyDoneError(acls.length - result.failed.length, errorsOf(result))
+    }
+    return acls.map((acl) => ({ action, kind: 'acl', name: acl.principal, detail: ruleText(acl), execute }))
+  }
+  const missing = missingFrom(existing, distinctAcls(declared))
+  const unlisted = missingFrom(declared, prune.has('acls') ? existing.toReversed() : [])
+  return [
+    ...changesOf('create', missing.deny),
+    ...changesOf('create', missing.allow),
+    ...changesOf('delete', unlisted.allow),
+    ...changesOf('delete', unlisted.deny),
+  ]
 }
 
-function byKey(acls: readonly Acl[]): Map<string, Acl> {
-  return new Map(acls.map((acl) => [JSON.stringify(acl, Object.keys(acl).toSorted()), acl]))
-}
-
-/** Returns the ACLs of `all` that `some` lacks, with the deny rules first. */
-function missingFrom(some: ReadonlyMap<string, Acl>, all: ReadonlyMap<string, Acl>): Acl[] {
-  const missing = [...all].filter(([key]) => !some.has(key)).map(([, acl]) => acl)
-  return missing.toSorted((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'))
-}
-
-function described(acl: Acl): Pick<Change, 'kind' | 'name' | 'detail'> {
-  return { kind: 'acl', name: acl.principal, detail: ruleText(acl) }
+/** Returns the ACLs of `all` that `some` lacks. */
+function missingFrom(some: readonly Acl[], all: readonly Acl[]): Record<Acl['permission'], Acl[]> {
+  const known = new Set(some.map(aclIdentity))
+  const missing = all.filter((acl) => !known.has(aclIdentity(acl)))
+  return { allow: [], deny: [], ...Object.groupBy(missing, ({ permission }) => permission) }
 }

@@ -10,8 +10,18 @@ export interface Change {
   readonly detail: string
   /** A line for each way in which the change puts records at risk. */
   readonly warnings?: readonly string[]
-  /** Makes the change, and retries it while its outcome is unknown. */
+  /** Makes the change, and retries it while its outcome is unknown. Changes that share this function are made by one call. */
   readonly execute: () => Promise<void>
+}
+
+/** Thrown by an `execute` that has made only some of its changes. */
+export class PartlyDoneError extends AggregateError {
+  readonly doneCount: number
+
+  constructor(doneCount: number, errors: readonly Error[]) {
+    super(errors)
+    this.doneCount = doneCount
+  }
 }
 
 /** What a planner needs. Planning changes nothing, and throws if the cluster cannot be made to match the file. */

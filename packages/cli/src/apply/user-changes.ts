@@ -1,6 +1,6 @@
 /** Plans the changes to SCRAM users. No API returns or compares a password, so a declared password is always set. */
 import { dirname, isAbsolute, join } from 'node:path'
-import { decodeText } from '@ottla/base'
+import { decodeText, SMALL_FILE_BYTES_MAX } from '@ottla/base'
 import { listUserCredentials, type UserCredential } from '@ottla/client/admin'
 import { PASSWORD_BYTES_MAX, unusableName } from '@ottla/insight/access'
 import { errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
@@ -19,12 +19,13 @@ export interface UserPlanning extends Planning {
 export async function userChanges(declared: readonly DeclaredUser[], planning: UserPlanning): Promise<Change[]> {
   const { client, signal, prune, context } = planning
   const existing = await listUserCredentials(client, { signal })
+  const present = new Set(existing.map(({ user, mechanism }) => `${mechanism} ${user}`))
   const changes: Change[] = []
   for (const user of declared) {
     const { name, mechanism } = user
     const unusable = unusableName(name)
     if (unusable !== null) context.streams.writeError(`${unusable}\n`)
-    const exists = existing.some((credential) => isCredentialOf(user, credential))
+    const exists = present.has(`${mechanism} ${name}`)
     const password = await passwordOf(user, planning)
     if (password === null) {
       if (exists) continue
@@ -39,7 +40,8 @@ export async function userChanges(declared: readonly DeclaredUser[], planning: U
     })
   }
   if (!prune.has('users')) return changes
-  const unlisted = existing.filter((credential) => !declared.some((user) => isCredentialOf(user, credential)))
+  const listed = new Set(declared.map(({ name, mechanism }) => `${mechanism} ${name}`))
+  const unlisted = existing.filter(({ user, mechanism }) => !listed.has(`${mechanism} ${user}`))
   const { sasl } = context.clientSettings ?? {}
   const own = unlisted.find(({ user }) => sasl !== undefined && 'username' in sasl && sasl.username === user)
   if (own !== undefined) {
@@ -48,10 +50,6 @@ export async function userChanges(declared: readonly DeclaredUser[], planning: U
     )
   }
   return [...changes, ...unlisted.map((credential) => deletion(credential, planning))]
-}
-
-function isCredentialOf({ name, mechanism }: DeclaredUser, credential: UserCredential): boolean {
-  return credential.user === name && credential.mechanism === mechanism
 }
 
 /** Returns the value of the variable, or the first line of the file. */
@@ -64,7 +62,7 @@ async function passwordOf({ name, password }: DeclaredUser, { context, path }: U
   if ('variable' in password)
     return checked(context.environment?.[password.variable] ?? '', `the variable ${password.variable}`)
   const file = isAbsolute(password.file) ? password.file : join(dirname(path), password.file)
-  const text = decodeText(await context.streams.wholeFile(file), file)
+  const text = decodeText(await context.streams.wholeFile(file, SMALL_FILE_BYTES_MAX), file)
   return checked(text.split(/\r?\n/, 1)[0]!, `the first line of ${file}`)
 }
 

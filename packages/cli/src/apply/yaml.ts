@@ -1,6 +1,6 @@
 /** Parses YAML. An error has a position, but never quotes the file, which may contain a password by mistake. */
 import { decodeText, withLineFeeds } from '@ottla/base'
-import { type Document, type ErrorCode, isAlias, LineCounter, parseDocument, visit, YAMLError } from 'yaml'
+import { type Document, type ErrorCode, isAlias, isScalar, LineCounter, parseDocument, visit, YAMLError } from 'yaml'
 import { UsageError } from '../arguments/arguments.ts'
 
 /** Replaces the parser's messages that can quote the file. */
@@ -22,10 +22,11 @@ export function parseYaml(bytes: Buffer, path: string): unknown {
   const text = withLineFeeds(decodeText(bytes, path))
   const lineCounter = new LineCounter()
   try {
-    const options = { schema: 'failsafe', merge: true, prettyErrors: false, lineCounter }
+    const options = { schema: 'failsafe', merge: true, uniqueKeys: false, prettyErrors: false, lineCounter }
     const document = parseDocument(text, { ...options, customTags: ['null'] })
     const [problem] = [...document.errors, ...document.warnings]
     if (problem !== undefined) throw problem
+    checkKeys(document)
     checkAliases(document)
     return document.toJS({ mapAsMap: true })
   } catch (error) {
@@ -33,6 +34,21 @@ export function parseYaml(bytes: Buffer, path: string): unknown {
     const { line, col } = lineCounter.linePos(error.pos[0])
     throw new UsageError(`Cannot read ${path}: ${REASONS[error.code] ?? error.message} at line ${line}, column ${col}`)
   }
+}
+
+/** The parser's own check compares each key with all earlier ones. */
+function checkKeys(document: Document): void {
+  visit(document, {
+    Map(_key, { items }) {
+      const seen = new Set<unknown>()
+      for (const key of items.map((item) => item.key).filter(isScalar)) {
+        const [start, end] = key.range!
+        if (seen.has(key.value))
+          throw new YAMLError('YAMLParseError', [start, end], 'DUPLICATE_KEY', 'Map keys must be unique')
+        seen.add(key.value)
+      }
+    },
+  })
 }
 
 /** The parser's own error has the name of the alias instead of its position. */

@@ -220,3 +220,6 @@ export function parseWholeNamePattern(pattern: string): RegExp {
     throw new UsageError(`"${pattern}" is not a regular expression: ${errorMessageOf(error)}`)
   }
 }
+
+/** The limit for a file that lists partitions, offsets or line numbers: enough for over 500,000 partitions. */
+export const LIST_FILE_BYTES_MAX = 64 * 1024 * 1024

@@ -1,6 +1,6 @@
 /** Implements `ottla acl list`, `add` and `remove`. */
 import { printable } from '@ottla/base'
-import { type Acl, type AclQuery, listAcls } from '@ottla/client/admin'
+import { type Acl, type AclQuery, matchingAcls } from '@ottla/client/admin'
 import {
   type AclOptions,
   aclsOf,
@@ -12,7 +12,7 @@ import {
   resourcesOf,
   ruleText,
 } from '@ottla/insight/access'
-import { addAcls, errorsOf, planAclRemoval, removeAcls } from '@ottla/insight/changes'
+import { addAcls, errorsOf, removeAcls } from '@ottla/insight/changes'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, NOTHING_DELETED, table } from '../output/output.ts'
@@ -34,10 +34,7 @@ export async function list(
   const patternType = options.prefix === true ? 'prefixed' : 'match'
   const queries: AclQuery[] = resources.map((resource) => ({ ...resource, ...ofPrincipal, patternType }))
   await using client = await context.openClient(options.bootstrap)
-  const found: Acl[] = []
-  for (const query of queries.length === 0 ? [ofPrincipal] : queries) {
-    found.push(...(await listAcls(client, query, { signal: context.signal })))
-  }
+  const found = await matchingAcls(client, queries.length === 0 ? [ofPrincipal] : queries, { signal: context.signal })
   await show(context, found, options)
 }
 
@@ -64,7 +61,7 @@ export async function remove(
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   if (options.dryRun === true) {
-    await show(context, await planAclRemoval(client, queries, { signal }), options)
+    await show(context, await matchingAcls(client, queries, { signal }), options)
     return context.streams.writeError(NOTHING_DELETED)
   }
   const { done, failed } = await removeAcls(client, queries, { signal })

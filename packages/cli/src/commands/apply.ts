@@ -4,13 +4,17 @@
  * succeeded.
  */
 import { aclChanges } from '../apply/acl-changes.ts'
-import { type Change, type Planning, PRUNABLE } from '../apply/change.ts'
+import { type Change, PartlyDoneError, type Planning, PRUNABLE } from '../apply/change.ts'
 import { type Declaration, parseDeclaration } from '../apply/declaration.ts'
 import { topicChanges } from '../apply/topic-changes.ts'
 import { type UserPlanning, userChanges } from '../apply/user-changes.ts'
 import { parseKnown, UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output/output.ts'
+
+/** About 60,000 rules. The YAML parser needs a hundred times the size of its input. */
+const DECLARATION_BYTES_MAX = 4 * 1024 * 1024
 
 export interface ApplyOptions extends BrokerOptions {
   readonly execute?: boolean
@@ -20,7 +24,7 @@ export interface ApplyOptions extends BrokerOptions {
 
 export async function apply(context: CommandContext, path: string, options: ApplyOptions): Promise<void> {
   const { streams, signal } = context
-  const declaration = parseDeclaration(await streams.wholeFile(path), path)
+  const declaration = parseDeclaration(await streams.wholeFile(path, DECLARATION_BYTES_MAX), path)
   const prune = prunedKinds(options.prune ?? [], declaration)
   for (const warning of declaration.warnings) streams.writeError(warning)
   await using client = await context.openClient(options.bootstrap)
@@ -33,11 +37,14 @@ export async function apply(context: CommandContext, path: string, options: Appl
   if (changes.length === 0) return await report('Nothing to change.\n')
   const all = countOf(changes.length, 'change')
   if (options.execute !== true) return await report(`Nothing was changed: add --execute to make ${all}.\n`)
-  for (const [done, change] of changes.entries()) {
-    await change.execute().catch((error: unknown) => {
-      streams.writeError(`Stopped after ${done} of ${all}. Run the command again to make the others.\n`)
-      throw error
+  let done = 0
+  for (const [execute, { length }] of Map.groupBy(changes, (change) => change.execute)) {
+    await execute().catch((error: Error) => {
+      const { doneCount, errors } = error instanceof PartlyDoneError ? error : { doneCount: 0, errors: [error] }
+      streams.writeError(`Stopped after ${done + doneCount} of ${all}. Run the command again to make the others.\n`)
+      throwFirst(errors)
     })
+    done += length
   }
   await report(`Made ${all}.\n`)
 }

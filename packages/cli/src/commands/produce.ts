@@ -9,7 +9,7 @@ import { describeTopics } from '@ottla/client/admin'
 import { BrokersUnreachableError } from '@ottla/client/errors'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { InputError, isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
-import { isLikelySeconds, parseEscapes, UsageError } from '../arguments/arguments.ts'
+import { isLikelySeconds, LIST_FILE_BYTES_MAX, parseEscapes, UsageError } from '../arguments/arguments.ts'
 import { resolvePartitions } from '../arguments/topic-partitions.ts'
 import type { CommandContext } from '../context.ts'
 import type { CsvInput, CsvOptions } from '../csv/csv-input.ts'
@@ -205,7 +205,7 @@ async function withTopicSchemas(
 async function ignoredLines({ streams }: CommandContext, { ignoreLines }: ProduceOptions): Promise<LineRanges> {
   const lists: string[] = []
   for (const item of ignoreLines?.split(',') ?? [])
-    lists.push(item.startsWith('@') ? String(await streams.wholeFile(item.slice(1))) : item)
+    lists.push(item.startsWith('@') ? String(await streams.wholeFile(item.slice(1), LIST_FILE_BYTES_MAX)) : item)
   return LineRanges.parse(ignoreLines === undefined ? undefined : lists.join(','))
 }
 

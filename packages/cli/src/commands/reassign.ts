@@ -19,7 +19,7 @@ import {
   listTopics,
   type ReassignmentOutcome,
 } from '@ottla/client/admin'
-import { UsageError } from '../arguments/arguments.ts'
+import { LIST_FILE_BYTES_MAX, UsageError } from '../arguments/arguments.ts'
 import { type PlannedReplicas, parseReassignment } from '../arguments/reassignment-file.ts'
 import { BalanceProgress } from '../balance/progress.ts'
 import { runMoves } from '../balance/run-moves.ts'
@@ -41,7 +41,7 @@ type Step = Pick<Move, 'topic' | 'partition' | 'from' | 'to'>
 
 export async function reassign(context: CommandContext, path: string, options: ReassignOptions): Promise<void> {
   checkThrottle(options)
-  const wanted = parseReassignment(await context.streams.wholeFile(path), path)
+  const wanted = parseReassignment(await context.streams.wholeFile(path, LIST_FILE_BYTES_MAX), path)
   await using client = await context.openClient(options.bootstrap)
   await executeReassignment(context, wanted, { ...options, client, again: `ottla cluster reassign ${path} --execute` })
 }

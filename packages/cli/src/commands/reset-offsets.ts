@@ -14,7 +14,7 @@ import {
   planOffsetReset,
   type ResetTarget,
 } from '@ottla/insight/changes'
-import { parseDuration, parsePosition, UsageError } from '../arguments/arguments.ts'
+import { LIST_FILE_BYTES_MAX, parseDuration, parsePosition, UsageError } from '../arguments/arguments.ts'
 import { parseOffsetsFile } from '../arguments/offsets-file.ts'
 import { parseTopicPartitions, resolvePartitions, type TopicPartitions } from '../arguments/topic-partitions.ts'
 import { committedOffsets, describeGroup } from '../cluster/coordinators.ts'
@@ -84,7 +84,7 @@ function targetOf(options: ResetOptions, nowMs: number): ResetTarget | null {
 }
 
 async function readFile(context: CommandContext, path: string, groupId: string): Promise<OffsetReset[]> {
-  const text = decodeText(await context.streams.wholeFile(path), path)
+  const text = decodeText(await context.streams.wholeFile(path, LIST_FILE_BYTES_MAX), path)
   return parseOffsetsFile(text, groupId).map(({ topic, partition, offset, times }) => {
     if (times === undefined) return { topic, partition, target: { kind: 'offset', offset } }
     const timeMs = times.nextMs ?? times.lastMs

@@ -2,6 +2,7 @@
  * Implements `ottla transaction list` and `describe`. The other transaction commands are in hanging-transactions.ts.
  */
 
+import { inParallel } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
 import { describeTransactions, errorOf, listTransactions, type TransactionDescription } from '@ottla/client/admin'
 import { errorCode } from '@ottla/protocol'
@@ -53,8 +54,8 @@ export async function describe(
     throw errorOf(`describe transactional id "${transactionalIds[0]}"`, errorCode('TRANSACTIONAL_ID_NOT_FOUND'))
   const found = await describeTransactions(client, transactionalIds, { signal: context.signal })
   const known = found.filter(({ error }) => error === null)
-  const histories = await Promise.all(
-    known.map(({ transactionalId: name }) => recentEvents(context, client, { name, isTransactional: true })),
+  const histories = await inParallel(known, ({ transactionalId: name }) =>
+    recentEvents(context, client, { name, isTransactional: true }),
   )
   const nowMs = context.clock.wallMs()
   const text =

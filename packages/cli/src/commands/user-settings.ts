@@ -1,6 +1,6 @@
 /** Implements `ottla user settings`, which prints what an application needs to connect as a user. */
 import { dirname, resolve } from 'node:path'
-import { decodeAscii, decodeText } from '@ottla/base'
+import { decodeAscii, decodeText, SMALL_FILE_BYTES_MAX } from '@ottla/base'
 import { addressText } from '@ottla/client'
 import { describeCluster } from '@ottla/client/admin'
 import { enabledMechanisms } from '@ottla/insight/access'
@@ -54,7 +54,7 @@ function hasCa({ disk }: CommandContext, path: string, ca: string): boolean {
 }
 
 export async function passwordIn({ streams }: CommandContext, path: string): Promise<string> {
-  const [line = ''] = decodeText(await streams.wholeFile(path), path).split(/\r?\n/)
+  const [line = ''] = decodeText(await streams.wholeFile(path, SMALL_FILE_BYTES_MAX), path).split(/\r?\n/)
   if (line === '') throw new UsageError(`The first line of ${path} is empty: expected the password`)
   return line
 }

@@ -1,5 +1,12 @@
 /** Reads a Kafka client properties file. As in Kafka, `config.providers` resolves references to external values. */
-import { type ConfigProviders, decodeAscii, decodeProperties, errorMessageOf, parseProperties } from '@ottla/base'
+import {
+  type ConfigProviders,
+  decodeAscii,
+  decodeProperties,
+  errorMessageOf,
+  parseProperties,
+  readSmallFile,
+} from '@ottla/base'
 import { UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { isOfLibrdkafka, translated, withWrittenNames } from './librdkafka-names.ts'
@@ -39,7 +46,7 @@ export async function clientProperties(
   const entries = path === null ? [] : entriesOf(disk, path)
   const source = path ?? 'the options'
   const values = new Map([...entries.map(({ key, value }) => [key, value] as const), ...overrides])
-  const readText = (file: string): string => decodeAscii(disk.readFile(file))
+  const readText = (file: string): string => decodeAscii(readSmallFile(disk, file))
   const namesIn = (directory: string): string[] | null => {
     try {
       // A removed certificate often leaves a dangling link.
@@ -60,7 +67,7 @@ export async function clientProperties(
   if (!values.has('config.providers')) return resolvedBy(written)
   const base = await import('@ottla/base')
   try {
-    const providers = new base.ConfigProviders(values, { readFile: (file) => disk.readFile(file), environment })
+    const providers = new base.ConfigProviders(values, { readFile: (file) => readSmallFile(disk, file), environment })
     return resolvedBy((name) => provided(providers, name, { text: values.get(name), path: source }))
   } catch (error) {
     if (!(error instanceof base.ProviderSettingsError)) throw error
@@ -84,7 +91,7 @@ function entriesOf(disk: CommandContext['disk'], path: string): Entry[] {
   try {
     // Doubling the backslashes in librdkafka's settings makes the parser keep them. Inline PEM may continue on the next
     // line.
-    const text = decodeProperties(disk.readFile(path), 'the file').replaceAll(
+    const text = decodeProperties(readSmallFile(disk, path), 'the file').replaceAll(
       /^[ \t]*([\w.]+)[ \t]*=.*$/gm,
       (line, name: string) => (isOfLibrdkafka(name) && !name.endsWith('.pem') ? line.replaceAll('\\', '\\\\') : line),
     )

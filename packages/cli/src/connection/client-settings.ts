@@ -2,7 +2,7 @@
  * Parses the client settings given with -X or in a properties file. The settings have the same names as in Kafka's
  * clients.
  */
-import { parseJaas, parseKrb5Login } from '@ottla/base'
+import { parseJaas, parseKrb5Login, readSmallFile } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { KerberosOptions, SaslOptions, SaslTokenOptions } from '@ottla/client'
 import { parsePair, parseWhole, UsageError } from '../arguments/arguments.ts'
@@ -75,7 +75,7 @@ async function connectionSettings(
   if (!PROTOCOLS.includes(protocol)) {
     throw new UsageError(`Invalid security.protocol=${protocol} in ${path}: expected one of ${PROTOCOLS.join(', ')}`)
   }
-  const readFile = (file: string): Buffer => disk.readFile(file)
+  const readFile = (file: string): Buffer => readSmallFile(disk, file)
   if (protocol.startsWith('SASL_')) {
     const kerberos = kerberosOf(values, path)
     plain.push(kerberos === null ? { sasl: await saslOf(values, { path, readFile, clock }) } : { kerberos })

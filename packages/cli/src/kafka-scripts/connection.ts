@@ -1,5 +1,5 @@
 /** Connects a script to its cluster, with the client settings of its files and options. */
-import { decodeProperties, decodeText, jaasFileOf, parseJaasFile, parseProperties } from '@ottla/base'
+import { decodeProperties, decodeText, jaasFileOf, parseJaasFile, parseProperties, readSmallFile } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { parsePair } from '../arguments/arguments.ts'
 import { clientProperties, type PropertiesFile } from '../connection/client-properties.ts'
@@ -41,13 +41,13 @@ export async function clientFile(
   const values = await clientProperties(context, path ?? null, { overrides: pairs.map(parsePair) })
   const jaasFile = jaasFileOf(context.environment?.['KAFKA_OPTS'])
   const ofJaasFile = (): string | undefined =>
-    jaasFile && parseJaasFile(decodeText(context.disk.readFile(jaasFile), jaasFile)).get('KafkaClient')?.[0]
+    jaasFile && parseJaasFile(decodeText(readSmallFile(context.disk, jaasFile), jaasFile)).get('KafkaClient')?.[0]
   const get = (name: string) => values.get(name) ?? (name === 'sasl.jaas.config' ? ofJaasFile() : undefined)
   return { path: path ?? 'the options', values: { ...values, get } }
 }
 
 export function readProperties(context: CommandContext, { path, pairs = [] }: PropertySources): Map<string, string> {
-  const ofFile = path === undefined ? [] : parseProperties(decodeProperties(context.disk.readFile(path), path))
+  const ofFile = path === undefined ? [] : parseProperties(decodeProperties(readSmallFile(context.disk, path), path))
   return new Map([...ofFile.map(({ key, value }) => [key, value] as const), ...pairs.map(parsePair)])
 }
 

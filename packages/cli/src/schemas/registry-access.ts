@@ -2,7 +2,7 @@
  * Determines the schema registry and the credentials that a command uses. The settings have the names that Confluent's
  * clients use.
  */
-import { systemRandom } from '@ottla/base'
+import { readSmallFile, systemRandom } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
 import { parseBootstrap, retryRequest } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -68,7 +68,7 @@ async function addressOf(
   const hasTls = [...values.keys()].some((name) => name.startsWith(`${PREFIX}ssl.`))
   const sources = {
     setting: (name: string) => values.get(PREFIX + name) ?? null,
-    readFile: (path: string) => context.disk.readFile(path),
+    readFile: (path: string) => readSmallFile(context.disk, path),
   }
   const tls = hasTls ? (await import('@ottla/base/tls')).clientTls(sources) : undefined
   const token = await tokenOf(context, { setting, tls })
@@ -92,7 +92,7 @@ async function tokenOf(
   if (source === 'SASL_OAUTHBEARER_INHERIT' && sasl !== undefined && 'token' in sasl) return sasl.token
   if (source !== 'OAUTHBEARER') return null
   const values = { get: (name: string) => setting(name) ?? undefined }
-  const readFile = (path: string): Buffer => context.disk.readFile(path)
+  const readFile = (path: string): Buffer => readSmallFile(context.disk, path)
   const { registryToken } = await import('../connection/identity-provider.ts')
   // The settings are checked at the first request, because a command such as `ottla sql` may never need the registry.
   let token: ReturnType<typeof registryToken> | undefined

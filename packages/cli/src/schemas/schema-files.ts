@@ -1,6 +1,6 @@
 /** Reads a schema file, with the files that it imports. */
 import { dirname, extname, join } from 'node:path'
-import { decodeText, withLineFeeds } from '@ottla/base'
+import { decodeText, readWhole, withLineFeeds } from '@ottla/base'
 import { referencedSubject, type SchemaReference, type Submission } from '@ottla/client/registry'
 import { importsToReference, type SchemaType } from '@ottla/schemas/definition'
 import { UsageError } from '../arguments/arguments.ts'
@@ -8,6 +8,9 @@ import type { CommandContext } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
 import type { RegistryAccess } from './registry-access.ts'
 import { parseSubjectVersion, versionPath } from './subjects.ts'
+
+/** Enough for the longest valid schema in any encoding. */
+const SCHEMA_FILE_BYTES_MAX = 8 * 1024 * 1024
 
 export interface FileOptions {
   readonly type?: 'avro' | 'json' | 'protobuf'
@@ -78,7 +81,10 @@ export async function readSchemaFiles(
 
 /** Reads the file and normalizes its line endings, so that a checkout on Windows yields the same schema. */
 async function readText({ streams }: CommandContext, path: string): Promise<string> {
-  const bytes = path === '-' ? Buffer.concat(await Array.fromAsync(streams.input())) : await streams.wholeFile(path)
+  const bytes =
+    path === '-'
+      ? await readWhole(streams.input(), 'the input', SCHEMA_FILE_BYTES_MAX)
+      : await streams.wholeFile(path, SCHEMA_FILE_BYTES_MAX)
   const text = withLineFeeds(decodeText(bytes, path === '-' ? 'the input' : path)).replaceAll('\r\n', '\n')
   if (text.trim() === '') throw new CommandError(`${path === '-' ? 'The input' : path} is empty`)
   return text

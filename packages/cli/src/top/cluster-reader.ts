@@ -5,7 +5,7 @@
  */
 import { type Clock, pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { describeLogDirs, describeTopics, listOffsets, type TopicDescription } from '@ottla/client/admin'
+import { describeLogDirs, describeTopics, listExistingOffsets, type TopicDescription } from '@ottla/client/admin'
 import {
   ClusterMemory,
   type ClusterState,
@@ -140,9 +140,8 @@ export class BrokersReader implements ClusterReader {
         .map(({ partition }) => ({ topic, partition, at: 'end' as const })),
     )
     const options = { timeoutMs: RESPONSE_MS_MAX, signal: this.#signal }
-    // The request fails if a topic has been deleted in the meantime. The next refresh omits that topic.
-    const found = await listOffsets(this.#client, queries, options).catch(() => [])
-    return sums(found.map(({ topic, offset }) => [topic, offset]))
+    const found = await listExistingOffsets(this.#client, queries, options).catch(() => [])
+    return sums(found.flatMap((end) => (end === null ? [] : [[end.topic, end.offset] as const])))
   }
 
   async #topic(name: string, shown: Shown | 'all'): Promise<Reading> {

@@ -1,5 +1,6 @@
 /** Lists, creates and deletes ACLs. */
 
+import { inParallel } from '@ottla/base'
 import {
   ACL_OPERATIONS,
   ACL_PATTERN_TYPES,
@@ -16,9 +17,15 @@ import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
 import type { Client } from '../client.ts'
+import { isOneOf } from '../retry.ts'
+import { AdminError } from './admin-error.ts'
+import { outcomesInBatches } from './batches.ts'
 import { type AdminOptions, adminRequest, controllerRequest, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall, checkItems } from './option-names.ts'
+
+/** Brokers reject a request that would delete more ACLs. */
+const DELETED_ACLS_MAX = 10_000
 
 /** An ACL filter. An omitted field matches any value. */
 export type AclQuery = Partial<AclFilter>
@@ -38,6 +45,15 @@ export async function listAcls(client: Client, query: AclQuery = {}, options: Ad
   return response.resources.flatMap((resource) => resource.acls.map((entry) => aclOf({ ...resource, ...entry })))
 }
 
+/** Returns the ACLs that match any of the queries, each once. */
+export async function matchingAcls(
+  client: Client,
+  queries: readonly AclQuery[],
+  options: AdminOptions = {},
+): Promise<Acl[]> {
+  return distinctAcls((await inParallel(queries, (query) => listAcls(client, query, options))).flat())
+}
+
 /** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function createAcls(
   client: Client,
@@ -46,6 +62,14 @@ export async function createAcls(
 ): Promise<AclOutcome[]> {
   checkCall('createAcls', options)
   checkList('createAcls', acls)
+  return await outcomesInBatches(acls, {
+    send: (some) => create(client, some, options),
+    failed: (acl, error) => ({ acl, error }),
+    signal: options.signal,
+  })
+}
+
+async function create(client: Client, acls: readonly Acl[], options: AdminOptions): Promise<AclOutcome[]> {
   const creations = acls.map((acl) => ({
     resourceType: ACL_RESOURCE_TYPES[acl.resourceType],
     resourceName: acl.resourceName,
@@ -69,8 +93,8 @@ export async function createAcls(
 }
 
 /**
- * Deletes all ACLs that match any of the queries, and resolves with the deleted ACLs. If it rejects, some may have been
- * deleted.
+ * Deletes all ACLs that match any of the queries, and resolves with the deleted ACLs. If it fails after it has deleted
+ * some, it rejects with an AdminError, whose outcomes name them. After a lost response, others may have been deleted too.
  */
 export async function deleteAcls(
   client: Client,
@@ -87,22 +111,68 @@ export async function deleteAcls(
     throw new TypeError(
       `Cannot delete ACLs: "${Object.keys(unset)[0]}" is undefined, so the filter would match every ACL. If you mean that, pass {}`,
     )
+  const outcomes = await removeAll(client, queries, options)
+  const [first, ...others] = new Set(outcomes.flatMap(({ error }) => error ?? []))
+  const deleted = distinctAcls(outcomes.flatMap((outcome) => (outcome.error === null ? outcome.acl : [])))
+  if (first === undefined) return deleted
+  throw deleted.length === 0 ? first : new AdminError([first, ...others], outcomes)
+}
+
+/** The outcome for an ACL, or the error of a query. */
+type Removal = { readonly acl: Acl; readonly error: null } | { readonly acl?: Acl; readonly error: ProtocolError }
+
+async function removeAll(client: Client, queries: readonly AclQuery[], options: AdminOptions): Promise<Removal[]> {
+  const send = async (some: readonly AclQuery[]): Promise<Removal[]> => {
+    const outcomes = await remove(client, some, options)
+    if (!outcomes.some(({ error }) => isOneOf(error, ['INVALID_REQUEST', 'POLICY_VIOLATION']))) return outcomes
+    const left = await matchingAcls(client, some, options).catch(() => [])
+    if (left.length <= DELETED_ACLS_MAX) return outcomes
+    const deleted = outcomes.filter(({ error }) => error === null)
+    return [...deleted, ...(await removeAll(client, inOrderOfRemoval(left), options))]
+  }
+  return await outcomesInBatches(queries, { send, failed: (_, error): Removal => ({ error }), signal: options.signal })
+}
+
+/**
+ * Deny rules follow the allow rules, so that no state in between permits more. The ACLs of the cluster are last, because
+ * they may be what permits the removal.
+ */
+function inOrderOfRemoval(acls: readonly Acl[]): Acl[] {
+  const rankOf = ({ resourceType, permission }: Acl): number =>
+    2 * Number(resourceType === 'cluster') + Number(permission === 'deny')
+  return acls.toSorted((a, b) => rankOf(a) - rankOf(b))
+}
+
+async function remove(client: Client, queries: readonly AclQuery[], options: AdminOptions): Promise<Removal[]> {
   const codes = (response: { readonly filterResults: readonly { readonly errorCode: number }[] }) =>
     response.filterResults.map(({ errorCode }) => errorCode)
   const request = { filters: queries.map(filterCodes) }
   const { filterResults } = await controllerRequest(client, { api: DeleteAcls, request, reads: false, codes }, options)
-  const found = new Map<string, Acl>()
-  for (const { errorCode, errorMessage, matchingAcls } of filterResults) {
+  return filterResults.flatMap(({ errorCode, errorMessage, matchingAcls: matches }): Removal[] => {
     const error = errorOf('remove ACLs', errorCode, errorMessage)
-    if (error !== null) throw error
-    for (const match of matchingAcls) {
+    if (error !== null) return [{ error }]
+    return matches.map((match) => {
       const failure = errorOf(`remove an ACL of ${match.principal}`, match.errorCode, match.errorMessage)
-      if (failure !== null) throw failure
-      const acl = aclOf(match)
-      found.set(JSON.stringify(acl), acl)
-    }
-  }
-  return [...found.values()]
+      return failure === null ? { acl: aclOf(match), error: null } : { acl: aclOf(match), error: failure }
+    })
+  })
+}
+
+/** Equal ACLs have the same identity. */
+export function aclIdentity({
+  resourceType,
+  patternType,
+  resourceName,
+  principal,
+  host,
+  operation,
+  permission,
+}: Acl): string {
+  return JSON.stringify([resourceType, patternType, resourceName, principal, host, operation, permission])
+}
+
+export function distinctAcls(acls: readonly Acl[]): Acl[] {
+  return [...new Map(acls.map((acl) => [aclIdentity(acl), acl])).values()]
 }
 
 function filterCodes(query: AclQuery) {

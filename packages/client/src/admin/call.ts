@@ -15,7 +15,7 @@ import { BrokersUnreachableError } from '../errors.ts'
 import { isLostConnection, isRetriable, retryRequest } from '../retry.ts'
 
 export interface AdminOptions {
-  /** The total timeout for all attempts, in ms. Default: 30,000. */
+  /** The total timeout for all attempts, in ms. A long list takes several requests, and each has this time. Default: 30,000. */
   readonly timeoutMs?: number
   /** Stops waiting for the response. The broker may still execute the request. */
   readonly signal?: AbortSignal

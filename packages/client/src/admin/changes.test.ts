@@ -6,7 +6,7 @@ import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
 import * as admin from '../admin.ts'
 import type { Client } from '../client.ts'
 import { aclOf, onTwoBrokers } from '../testing/two-brokers.ts'
-import { AdminError } from './changes.ts'
+import { AdminError } from './admin-error.ts'
 
 const place = (topic: string, partition = 0) => ({ topic, partition })
 const retention = (name: string, value: string) =>

@@ -4,13 +4,13 @@
  * call the functions below this layer.
  */
 
-import { recognizeAcrossCopies } from '@ottla/base'
-import { type Acl, type ErrorName, ProtocolError, type QuotaEntity } from '@ottla/protocol'
+import type { Acl, ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import type { GroupPartition } from '../consumer/group/membership.ts'
 import type { NewOffset } from '../consumer/group/offset-requests.ts'
 import type { OffsetSpec } from '../offsets.ts'
 import * as acl from './acls.ts'
+import { AdminError, type ItemOutcome } from './admin-error.ts'
 import type { AdminOptions, Outcome } from './call.ts'
 import * as config from './configs.ts'
 import * as leader from './elections.ts'
@@ -21,40 +21,6 @@ import * as quota from './quotas.ts'
 import * as reassignment from './reassignments.ts'
 import * as record from './records.ts'
 import * as topic from './topics.ts'
-
-/** The outcome of one item of a change. It has the fields that identify an item of that change. */
-export interface ItemOutcome {
-  /** Null if the item was changed. */
-  readonly error: ProtocolError | null
-  /** A topic, a group or a member. */
-  readonly name?: string
-  readonly topic?: string
-  readonly partition?: number
-  readonly resource?: config.ConfigResource
-  readonly acl?: Acl
-  readonly entity?: QuotaEntity
-}
-
-/** A message names this many failures at most. */
-const NAMED_FAILURES_MAX = 5
-
-/**
- * At least one item of an admin change has failed. The others may have been changed. It is a ProtocolError, whose
- * `error` is that of the first failure.
- */
-export class AdminError extends ProtocolError {
-  /** The outcome of each item, including those that have succeeded. */
-  readonly outcomes: readonly ItemOutcome[]
-
-  constructor(failures: readonly [ProtocolError, ...ProtocolError[]], outcomes: readonly ItemOutcome[]) {
-    const lines = failures.slice(0, NAMED_FAILURES_MAX).map(({ message }) => message)
-    if (failures.length > lines.length) lines.push(`${failures.length - lines.length} more failed: see outcomes`)
-    super(failures[0].error, lines.join('\n'))
-    this.outcomes = outcomes
-  }
-}
-
-recognizeAcrossCopies({ AdminError })
 
 /** Throws AdminError if an item has an error other than `harmless`, which says that there was nothing to do. */
 function unlessFailed<One extends ItemOutcome>(outcomes: One[], harmless?: ErrorName): One[] {

@@ -6,6 +6,7 @@ import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
+import { inBatches } from './batches.ts'
 import { type AdminOptions, adminRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
 import { checkCall } from './option-names.ts'
 
@@ -113,8 +114,19 @@ export async function describeLogDirs(
 ): Promise<LogDirectory[]> {
   checkCall('describeLogDirs', options)
   const nodeIds = options.nodeIds ?? [...client.connections.brokers.keys()].sort((a, b) => a - b)
-  const found = await Promise.all(nodeIds.map((nodeId) => logDirsOf(client, nodeId, options)))
-  return found.flat()
+  const { topics = [] } = options
+  const directoriesOf = async (nodeId: number): Promise<LogDirectory[]> => {
+    if (topics.length === 0) return await logDirsOf(client, nodeId, options)
+    const parts = await inBatches(topics, {
+      weightOf: ({ partitions }) => 1 + partitions.length,
+      send: (some) => logDirsOf(client, nodeId, { ...options, topics: some }),
+    })
+    return Array.from(Map.groupBy(parts, ({ path }) => path).values(), (same) => ({
+      ...same.at(-1)!,
+      replicas: same.flatMap(({ replicas }) => replicas),
+    }))
+  }
+  return (await Promise.all(nodeIds.map(directoriesOf))).flat()
 }
 
 async function logDirsOf(

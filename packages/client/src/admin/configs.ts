@@ -1,10 +1,11 @@
 /** Describes and incrementally alters the configuration of topics, brokers and groups (KIP-339). */
 
-import type { ProtocolError } from '@ottla/protocol'
+import type { ProtocolError, ResponseOf } from '@ottla/protocol'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resources.ts'
 import type { Client } from '../client.ts'
+import { inBatches, outcomesOfEach } from './batches.ts'
 import { type AdminOptions, adminRequest, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall, checkItems } from './option-names.ts'
@@ -23,6 +24,8 @@ const SOURCES = [
 ] as const
 const OPERATIONS = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
+/** A resource has dozens of settings in the response. */
+const DESCRIBED_RESOURCES_MAX = 100
 /** The first API version that returns the documentation of settings. */
 const DOCUMENTATION_VERSION_MIN = 3
 
@@ -79,10 +82,15 @@ export async function describeConfigs(
   checkCall('describeConfigs', options)
   checkList('describeConfigs', resources)
   checkItems('A resource', resources)
-  const descriptions: ConfigDescription[] = []
-  // Each resource needs a separate request, because a broker can describe only its own settings.
-  for (const resource of resources) descriptions.push(await describeResource(client, resource, options))
-  return descriptions
+  // A broker can describe only its own settings.
+  const byNode = Map.groupBy(resources, (resource) => options.nodeId ?? nodeOf(resource).nodeId)
+  const found = new Map<ConfigResource, ConfigDescription>()
+  for (const [nodeId, all] of byNode) {
+    const send = (some: readonly ConfigResource[]) =>
+      describeSome(client, some, { ...options, ...(nodeId !== undefined && { nodeId }) })
+    for (const one of await inBatches(all, { send, weightMax: DESCRIBED_RESOURCES_MAX })) found.set(one.resource, one)
+  }
+  return resources.map((resource) => found.get(resource)!)
 }
 
 /** Resolves with each outcome, failures included. changes.ts describes the operation. */
@@ -93,8 +101,7 @@ export async function incrementalAlterConfigs(
 ): Promise<{ readonly resource: ConfigResource; readonly error: ProtocolError | null }[]> {
   checkCall('incrementalAlterConfigs', options)
   checkList('incrementalAlterConfigs', alterations)
-  const outcomes = []
-  for (const { resource, changes } of alterations) {
+  const send = async ({ resource, changes }: (typeof alterations)[number]) => {
     const configs = changes.map(({ name, operation, value }) => ({
       name,
       configOperation: OPERATIONS[operation],
@@ -108,9 +115,13 @@ export async function incrementalAlterConfigs(
       options,
     )
     const { errorCode = -1, errorMessage = null } = response.responses[0] ?? {}
-    outcomes.push({ resource, error: errorOf(`alter ${textOf(resource)}`, errorCode, errorMessage) })
+    return { resource, error: errorOf(`alter ${textOf(resource)}`, errorCode, errorMessage) }
   }
-  return outcomes
+  return await outcomesOfEach(alterations, {
+    send,
+    failed: ({ resource }, error) => ({ resource, error }),
+    signal: options.signal,
+  })
 }
 
 /** Returns the names of all resources of this type that have settings. */
@@ -130,29 +141,38 @@ export async function listConfigResources(
   return response.configResources.map(({ resourceName }) => resourceName).sort()
 }
 
-async function describeResource(
+async function describeSome(
   client: Client,
-  resource: ConfigResource,
+  resources: readonly ConfigResource[],
   options: DescribeOptions,
-): Promise<ConfigDescription> {
+): Promise<ConfigDescription[]> {
   const { explained = false, nodeId } = options
-  const row = {
-    resourceType: RESOURCE_TYPES[resource.type],
-    resourceName: resource.name,
+  const rows = resources.map(({ type, name }) => ({
+    resourceType: RESOURCE_TYPES[type],
+    resourceName: name,
     configurationKeys: options.names ?? null,
-  }
-  const response = await adminRequest(
+  }))
+  const { results } = await adminRequest(
     client,
     {
       api: DescribeConfigs,
-      request: { resources: [row], includeSynonyms: explained, includeDocumentation: explained },
+      request: { resources: rows, includeSynonyms: explained, includeDocumentation: explained },
       reads: true,
       ...(explained ? { versionMin: DOCUMENTATION_VERSION_MIN } : {}),
-      ...(nodeId === undefined ? nodeOf(resource) : { nodeId }),
+      ...(nodeId !== undefined && { nodeId }),
     },
     options,
   )
-  const { errorCode = -1, errorMessage = null, configs = [] } = response.results[0] ?? {}
+  // Apache Kafka lists the denied resources last.
+  const byResource = new Map(results.map((result) => [`${result.resourceType} ${result.resourceName}`, result]))
+  return resources.map((one) => descriptionOf(one, byResource.get(`${RESOURCE_TYPES[one.type]} ${one.name}`)))
+}
+
+function descriptionOf(
+  resource: ConfigResource,
+  result: ResponseOf<typeof DescribeConfigs>['results'][number] | undefined,
+): ConfigDescription {
+  const { errorCode = -1, errorMessage = null, configs = [] } = result ?? {}
   const entries = configs.map((config) => ({
     name: config.name,
     value: config.value,

@@ -3,6 +3,7 @@
 import type { ProtocolError, ResponseOf } from '@ottla/protocol'
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
 import type { Client } from '../client.ts'
+import { outcomesInBatches } from './batches.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, controllerRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
 import { checkCall } from './option-names.ts'
 
@@ -15,15 +16,30 @@ export interface ElectionOutcome {
   readonly replicas: string | null
 }
 
+type ElectionOptions = AdminOptions & { partitions?: readonly { readonly topic: string; readonly partition: number }[] }
+
 const ELECTION_TYPES = { preferred: 0, unclean: 1 } as const
 
 /** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function electLeaders(
   client: Client,
   election: keyof typeof ELECTION_TYPES,
-  options: AdminOptions & { partitions?: readonly { readonly topic: string; readonly partition: number }[] } = {},
+  options: ElectionOptions = {},
 ): Promise<ElectionOutcome[]> {
   checkCall('electLeaders', options)
+  if (options.partitions === undefined) return await elect(client, election, options)
+  return await outcomesInBatches(options.partitions, {
+    send: (partitions) => elect(client, election, { ...options, partitions }),
+    failed: ({ topic, partition }, error) => ({ topic, partition, error, replicas: null }),
+    signal: options.signal,
+  })
+}
+
+async function elect(
+  client: Client,
+  election: keyof typeof ELECTION_TYPES,
+  options: ElectionOptions,
+): Promise<ElectionOutcome[]> {
   const topicPartitions =
     options.partitions === undefined
       ? null

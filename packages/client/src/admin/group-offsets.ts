@@ -16,13 +16,20 @@ import {
   type NewOffset,
 } from '../consumer/group/offset-requests.ts'
 import { Coordinator } from '../coordinator.ts'
-import { listOffsets, type OffsetSpec, startOffsets } from '../offsets.ts'
+import { isUsable } from '../metadata.ts'
+import { listExistingOffsets, type OffsetQuery, type OffsetSpec, startOffsets } from '../offsets.ts'
 import { type RetryRequestOptions, retryRequest } from '../retry.ts'
+import { outcomesInBatches } from './batches.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, errorOf, groupBounds } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall } from './option-names.ts'
 import { alterShareOffsets, deleteShareOffsets, hasShareSettings, listShareOffsets } from './share-group-offsets.ts'
 import { describeTopics } from './topics.ts'
+
+/** With a topic for each, this many partitions fit into a request to a coordinator of any cluster. */
+const PARTITIONS_MAX = 2000
+/** An offset's metadata counts as another partition for this many characters, so that the commit fits into a batch. */
+const METADATA_LENGTH_EACH = 100
 
 export interface GroupOffset extends CommittedOffset {
   /** The end offset of the partition, or −1 if the partition does not exist or has no leader. */
@@ -84,9 +91,7 @@ export async function withLags(
   const ends = await endOffsets(client, distinct(committed), options)
   const lagging = distinct(committed.filter((row) => (ends.get(partitionKey(row)) ?? -1) > row.offset))
   const queries = lagging.map(({ topic, partition }) => ({ topic, partition, at: 'beginning' as const }))
-  const beginnings = new Map(
-    (await listOffsets(client, queries, options)).map((row) => [partitionKey(row), row.offset]),
-  )
+  const beginnings = await offsetsByPartition(client, queries, options)
   const withLag = (row: GroupPosition): GroupOffset => {
     const endOffset = ends.get(partitionKey(row)) ?? -1
     const next = Math.max(row.offset, beginnings.get(partitionKey(row)) ?? 0)
@@ -110,12 +115,8 @@ export async function endOffsets(
 ): Promise<Map<string, number>> {
   checkCall('endOffsets', options)
   const names = [...new Set(partitions.map(({ topic }) => topic))]
-  for (const name of names) {
-    const find = client.metadata.find(name, { timeoutMs: 0, autoCreate: false, ...abortOf(options) })
-    await find.catch((error: unknown) => {
-      if (!(error instanceof ProtocolError)) throw error
-    })
-  }
+  const unknown = names.filter((name) => !isUsable(client.metadata.topic(name)))
+  await client.metadata.lookUp(unknown, { autoCreate: false, ...abortOf(options) })
   const isLed = ({ topic, partition }: GroupPartition): boolean =>
     client.metadata.leader(topic, partition) !== undefined
   // The cached metadata may be stale: the partition may have been created, or may have regained a leader, since the
@@ -123,8 +124,12 @@ export async function endOffsets(
   if (!partitions.every(isLed)) await client.metadata.refresh(abortOf(options))
   const led = partitions.filter(isLed)
   const queries = led.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
-  const found = await listOffsets(client, queries, options)
-  return new Map(found.map((row) => [partitionKey(row), row.offset]))
+  return await offsetsByPartition(client, queries, options)
+}
+
+async function offsetsByPartition(client: Client, queries: readonly OffsetQuery[], options: AdminOptions) {
+  const found = await listExistingOffsets(client, queries, options)
+  return new Map(found.filter((row) => row !== null).map((row) => [partitionKey(row), row.offset]))
 }
 
 /** Resolves with each outcome, failures included. changes.ts describes the operation. */
@@ -137,6 +142,21 @@ export async function alterGroupOffsets(
   checkList('alterGroupOffsets', offsets)
   checkOffsets(offsets, groupId)
   const coordinator = new Coordinator(client, groupId)
+  return await outcomesInBatches(offsets, {
+    weightMax: PARTITIONS_MAX,
+    weightOf: ({ topic, metadata }) => 1 + Math.floor((topic.length + (metadata?.length ?? 0)) / METADATA_LENGTH_EACH),
+    send: (some) => alterSome(coordinator, some, { ...options, share }),
+    failed: ({ topic, partition }, error) => ({ topic, partition, error }),
+    signal: options.signal,
+  })
+}
+
+async function alterSome(
+  coordinator: Coordinator,
+  offsets: readonly NewOffset[],
+  { share, ...options }: AdminOptions & { share: boolean },
+): Promise<PartitionOutcome[]> {
+  const { client, key: groupId } = coordinator
   if (share) return await alterShareOffsets(coordinator, offsets, options)
   if (await hasShareSettings(client, coordinator, options)) {
     const altered = await alterShareOffsets(coordinator, offsets, options).catch((error: unknown) => {
@@ -194,11 +214,27 @@ export async function deleteGroupOffsets(
 ): Promise<PartitionOutcome[]> {
   checkCall('deleteGroupOffsets', options)
   checkList('deleteGroupOffsets', partitions)
+  const coordinator = new Coordinator(client, groupId)
+  // A topic is never split, because a share group deletes only whole topics.
+  return await outcomesInBatches([...Map.groupBy(partitions, ({ topic }) => topic).values()], {
+    weightMax: PARTITIONS_MAX,
+    weightOf: ({ length }) => length,
+    send: (some) => deleteSome(coordinator, some.flat(), options),
+    failed: (ofTopic, error) => ofTopic.map(({ topic, partition }) => ({ topic, partition, error })),
+    signal: options.signal,
+  })
+}
+
+async function deleteSome(
+  coordinator: Coordinator,
+  partitions: readonly GroupPartition[],
+  options: AdminOptions,
+): Promise<PartitionOutcome[]> {
+  const groupId = coordinator.key
   const topics = byTopic(partitions).map((row) => ({
     name: row.topic,
     partitions: row.partitions.map((partitionIndex) => ({ partitionIndex })),
   }))
-  const coordinator = new Coordinator(client, groupId)
   const response = await coordinator.request({
     api: OffsetDelete,
     request: { groupId, topics },

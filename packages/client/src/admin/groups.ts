@@ -17,6 +17,7 @@ import { decodeAssignment, decodeSubscription } from '../consumer/group/consumer
 import type { GroupPartition } from '../consumer/group/membership.ts'
 import { Coordinator } from '../coordinator.ts'
 import { UnsupportedVersionError } from '../errors.ts'
+import { outcomesInBatches, outcomesOfEach } from './batches.ts'
 import { type AdminOptions, adminRequest, errorOf, groupBounds, type Outcome } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall } from './option-names.ts'
@@ -52,7 +53,7 @@ export interface GroupMember {
 export interface GroupDescription {
   readonly groupId: string
   readonly error: ProtocolError | null
-  /** `Dead` if the group does not exist. */
+  /** `Dead` if the group does not exist, and `Unknown` if its coordinator could not be asked. */
   readonly state: string
   /**
    * Members of a share group may share a partition. In a streams group, members are assigned the partitions of their
@@ -65,8 +66,11 @@ export interface GroupDescription {
   readonly members: readonly GroupMember[]
 }
 
+type MemberName = { memberId: string } | { groupInstanceId: string }
+
 /** The first version of LeaveGroup that takes a list of members. */
 const LEAVE_VERSION_MIN = 3
+const UNDESCRIBED = { state: 'Unknown', type: 'classic', assignor: '', epoch: -1, members: [] } as const
 const NO_ASSIGNMENT = { assignment: [], assignmentError: null }
 
 /**
@@ -112,8 +116,11 @@ export async function describeGroups(
 ): Promise<GroupDescription[]> {
   checkCall('describeGroups', options)
   checkList('describeGroups', groupIds)
-  return await Promise.all(
-    groupIds.map(async (groupId) => {
+  return await outcomesOfEach(groupIds, {
+    isConcurrent: true,
+    signal: options.signal,
+    failed: (groupId, error): GroupDescription => ({ ...UNDESCRIBED, groupId, error }),
+    send: async (groupId) => {
       const coordinator = new Coordinator(client, groupId)
       const found =
         (await describeNewer(coordinator, 'consumer', options)) ?? (await describeClassic(coordinator, options))
@@ -123,8 +130,8 @@ export async function describeGroups(
         (await describeNewer(coordinator, 'share', options)) ??
         (await describeStreamsGroup(client, coordinator, options))
       return newer ?? found
-    }),
-  )
+    },
+  })
 }
 
 /** Resolves with each outcome, failures included. changes.ts describes the operation. */
@@ -135,8 +142,11 @@ export async function deleteGroups(
 ): Promise<Outcome[]> {
   checkCall('deleteGroups', options)
   checkList('deleteGroups', groupIds)
-  return await Promise.all(
-    groupIds.map(async (groupId) => {
+  return await outcomesOfEach(groupIds, {
+    isConcurrent: true,
+    signal: options.signal,
+    failed: (name, error): Outcome => ({ name, error }),
+    send: async (groupId) => {
       const { response, mayBeDone } = await new Coordinator(client, groupId).change({
         api: DeleteGroups,
         request: { groupsNames: [groupId] },
@@ -146,18 +156,30 @@ export async function deleteGroups(
       const code = response.results[0]?.errorCode ?? -1
       const isDone = mayBeDone && errorName(code) === 'GROUP_ID_NOT_FOUND'
       return { name: groupId, error: isDone ? null : errorOf(`delete group "${groupId}"`, code) }
-    }),
-  )
+    },
+  })
 }
 
 /** Resolves with each outcome, failures included. changes.ts describes the operation. */
 export async function removeMembers(
   client: Client,
   groupId: string,
-  { members, ...options }: AdminOptions & { members: readonly ({ memberId: string } | { groupInstanceId: string })[] },
+  { members, ...options }: AdminOptions & { members: readonly MemberName[] },
 ): Promise<Outcome[]> {
   checkCall('removeMembers', options)
   checkList('removeMembers', members)
+  return await outcomesInBatches(members, {
+    send: (some) => leave(client, groupId, { ...options, members: some }),
+    failed: (one, error) => ({ name: 'groupInstanceId' in one ? one.groupInstanceId : one.memberId, error }),
+    signal: options.signal,
+  })
+}
+
+async function leave(
+  client: Client,
+  groupId: string,
+  { members, ...options }: AdminOptions & { members: readonly MemberName[] },
+): Promise<Outcome[]> {
   const { response, mayBeDone } = await new Coordinator(client, groupId).change({
     api: LeaveGroup,
     request: {

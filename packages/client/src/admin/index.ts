@@ -3,7 +3,8 @@
  * with the outcome of each item here, failures included, where its public form in changes.ts rejects.
  */
 export * from '../admin.ts'
-export { createAcls } from './acls.ts'
+export { listExistingOffsets } from '../offsets.ts'
+export { aclIdentity, createAcls, distinctAcls, matchingAcls } from './acls.ts'
 export { authorizedOperations } from './authorized-operations.ts'
 export { adminRequest, controllerRequest, errorOf, groupBounds } from './call.ts'
 export { listBrokers } from './cluster.ts'

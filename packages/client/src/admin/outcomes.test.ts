@@ -198,7 +198,7 @@ test(
       () => alterQuotas(client, [{ entity: { user: 'ann' }, values: { producer_byte_rate: 1 } }]),
       () => incrementalAlterConfigs(client, [{ resource: { type: 'broker', name: '' }, changes: [] }]),
       () => describeStrays(client, { nodeId: 2 }),
-      () => removeStrays(client, [], { nodeId: 2 }),
+      () => removeStrays(client, [{ logDir: '/none', name: 'a-0' }], { nodeId: 2 }),
       () => describeLogDirs(client),
       () => unregisterBroker(client, 2),
       () => electLeaders(client, 'unclean'),

@@ -4,6 +4,7 @@ import { type ProtocolError, QUOTA_ENTITY_TYPES, type QuotaEntity, type QuotaNam
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
 import type { Client } from '../client.ts'
+import { outcomesInBatches } from './batches.ts'
 import { type AdminOptions, adminRequest, controllerRequest, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall, checkItems } from './option-names.ts'
@@ -53,6 +54,18 @@ export async function alterQuotas(
 ): Promise<(ProtocolError | null)[]> {
   checkCall('alterQuotas', options)
   checkList('alterQuotas', changes)
+  return await outcomesInBatches(changes, {
+    send: (some) => alter(client, some, options),
+    failed: (_, error) => error,
+    signal: options.signal,
+  })
+}
+
+async function alter(
+  client: Client,
+  changes: readonly QuotaChange[],
+  options: AdminOptions,
+): Promise<(ProtocolError | null)[]> {
   const entries = changes.map(({ entity, values }) => ({
     entity: partsOf(entity),
     ops: Object.entries(values).map(([key, value]) => ({ key, value: value ?? 0, remove: value === null })),

@@ -5,6 +5,7 @@ import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-parti
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
+import { inBatches, outcomesInBatches } from './batches.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, controllerRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall } from './option-names.ts'
@@ -51,6 +52,18 @@ export async function alterPartitionReassignments(
 ): Promise<ReassignmentOutcome[]> {
   checkCall('alterPartitionReassignments', options)
   checkList('alterPartitionReassignments', reassignments)
+  return await outcomesInBatches(reassignments, {
+    send: (some) => reassign(client, some, options),
+    failed: ({ topic, partition }, error) => ({ topic, partition, error }),
+    signal: options.signal,
+  })
+}
+
+async function reassign(
+  client: Client,
+  reassignments: readonly Reassignment[],
+  options: ReassignmentOptions,
+): Promise<ReassignmentOutcome[]> {
   const topics = Array.from(byTopic(reassignments), ([name, rows]) => ({
     name,
     partitions: rows.map(({ partition: partitionIndex, replicas }) => ({ partitionIndex, replicas })),
@@ -96,6 +109,14 @@ export async function listPartitionReassignments(
   options: AdminOptions & { partitions?: readonly { readonly topic: string; readonly partition: number }[] } = {},
 ): Promise<RunningReassignment[]> {
   checkCall('listPartitionReassignments', options)
+  if (options.partitions === undefined) return await list(client, options)
+  return await inBatches(options.partitions, { send: (partitions) => list(client, { ...options, partitions }) })
+}
+
+async function list(
+  client: Client,
+  options: NonNullable<Parameters<typeof listPartitionReassignments>[1]>,
+): Promise<RunningReassignment[]> {
   const requested =
     options.partitions &&
     Array.from(byTopic(options.partitions), ([name, rows]) => ({

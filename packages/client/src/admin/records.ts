@@ -5,6 +5,7 @@ import { errorName, ProtocolError } from '@ottla/protocol'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
+import { outcomesInBatches } from './batches.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, adminRequest, errorOf } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall } from './option-names.ts'
@@ -42,16 +43,23 @@ export async function deleteRecords(
   }
   // The leader may have changed since the last metadata refresh, and the old leader would reject the request.
   await client.metadata.refresh(abortOf(options))
+  await client.metadata.findAll([...new Set(deletions.map(({ topic }) => topic))], abortOf(options))
   const byLeader = new Map<number, RecordDeletion[]>()
-  const outcomes: DeletedRecords[] = []
+  const leaderless: DeletedRecords[] = []
   for (const deletion of deletions) {
     const leader = await leaderOf(client, deletion, options)
-    if (leader instanceof ProtocolError) outcomes.push(failed(deletion, leader))
+    if (leader instanceof ProtocolError) leaderless.push(failed(deletion, leader))
     else getOrInsert(byLeader, leader, () => []).push(deletion)
   }
-  for (const [nodeId, some] of byLeader)
-    outcomes.push(...(await deleteAt(client, { nodeId, deletions: some }, options)))
-  return outcomes
+  // A leader accepts a request for all of its partitions.
+  const outcomes = await outcomesInBatches([...byLeader], {
+    weightMax: 1,
+    isConcurrent: true,
+    send: ([target]) => deleteAt(client, { nodeId: target![0], deletions: target![1] }, options),
+    failed: ([, some], error) => some.map((deletion) => failed(deletion, error)),
+    signal: options.signal,
+  })
+  return [...leaderless, ...outcomes]
 }
 
 async function leaderOf(

@@ -2,6 +2,7 @@
 import { DescribeStrays } from '@ottla/protocol/apis/10050-describe-strays.ts'
 import { RemoveStrays } from '@ottla/protocol/apis/10051-remove-strays.ts'
 import type { Client } from '../client.ts'
+import { inBatches } from './batches.ts'
 import { type AdminOptions, adminRequest, errorOf } from './call.ts'
 
 export interface StrayDirectory {
@@ -36,8 +37,12 @@ export async function removeStrays(
   strays: readonly Pick<StrayDirectory, 'logDir' | 'name'>[],
   { nodeId, ...options }: AdminOptions & { readonly nodeId: number },
 ): Promise<void> {
-  const request = { strays: strays.map(({ logDir, name }) => ({ logDir, name })) }
-  const { errorCode } = await adminRequest(client, { api: RemoveStrays, request, reads: false, nodeId }, options)
-  const error = errorOf(`remove the strays of broker ${nodeId}`, errorCode)
-  if (error !== null) throw error
+  const send = async (some: typeof strays): Promise<never[]> => {
+    const request = { strays: some.map(({ logDir, name }) => ({ logDir, name })) }
+    const { errorCode } = await adminRequest(client, { api: RemoveStrays, request, reads: false, nodeId }, options)
+    const error = errorOf(`remove the strays of broker ${nodeId}`, errorCode)
+    if (error !== null) throw error
+    return []
+  }
+  await inBatches(strays, { send })
 }

@@ -8,6 +8,7 @@ import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { isLostConnection } from '../retry.ts'
+import { inBatches, outcomesInBatches } from './batches.ts'
 import {
   ADMIN_TIMEOUT_MS,
   type AdminOptions,
@@ -62,6 +63,11 @@ export interface TopicDescription extends Outcome {
 /** How long to wait for a topic to disappear after a lost response, in ms. */
 const DELETION_MS_MAX = 5_000
 
+/** Brokers create at most this many partitions in one request. */
+const NEW_PARTITIONS_MAX = 10_000
+/** A topic counts as at least this many partitions, because its creation is slow and its default count is unknown. */
+const TOPIC_PARTITIONS_MIN = 100
+
 /** The first version of CreateTopics that supports the broker's default partition count and replication factor. */
 const DEFAULTS_VERSION_MIN = 4
 
@@ -74,9 +80,13 @@ export async function createTopics(
   checkCall('createTopics', options)
   checkList('createTopics', topics)
   checkItems('A new topic', topics)
-  return await withinQuota(client, topics, {
-    options,
-    send: (some, left) => create(client, some, { ...options, ...left }),
+  return await outcomesInBatches(topics, {
+    weightMax: NEW_PARTITIONS_MAX,
+    weightOf: ({ assignments, partitions }) => Math.max(TOPIC_PARTITIONS_MIN, assignments?.length ?? partitions ?? 0),
+    send: (batch) =>
+      withinQuota(client, batch, { options, send: (some, left) => create(client, some, { ...options, ...left }) }),
+    failed: ({ name }, error) => ({ name, topicId: ZERO_UUID, partitions: -1, replicationFactor: -1, error }),
+    signal: options.signal,
   })
 }
 
@@ -137,7 +147,12 @@ export async function deleteTopics(
 ): Promise<Outcome[]> {
   checkCall('deleteTopics', options)
   checkList('deleteTopics', names)
-  return await withinQuota(client, names, { options, send: (some, left) => remove(client, some, left) })
+  return await outcomesInBatches(names, {
+    send: (batch) =>
+      withinQuota<string, Outcome>(client, batch, { options, send: (some, left) => remove(client, some, left) }),
+    failed: (name, error) => ({ name, error }),
+    signal: options.signal,
+  })
 }
 
 async function remove(client: Client, names: readonly string[], options: AdminOptions) {
@@ -197,9 +212,13 @@ export async function createPartitions(
 ): Promise<Outcome[]> {
   checkCall('createPartitions', options)
   checkList('createPartitions', topics)
-  return await withinQuota(client, topics, {
-    options,
-    send: (some, left) => grow(client, some, { ...options, ...left }),
+  return await outcomesInBatches(topics, {
+    weightMax: NEW_PARTITIONS_MAX,
+    weightOf: ({ total }) => Math.max(TOPIC_PARTITIONS_MIN, total),
+    send: (batch) =>
+      withinQuota(client, batch, { options, send: (some, left) => grow(client, some, { ...options, ...left }) }),
+    failed: ({ name }, error) => ({ name, error }),
+    signal: options.signal,
   })
 }
 
@@ -242,23 +261,23 @@ export async function describeTopics(
 ): Promise<TopicDescription[]> {
   checkCall('describeTopics', options)
   checkList('describeTopics', names)
-  if (names.length === 0) return []
-  return await describe(
-    client,
-    names.map((name) => ({ name })),
-    options,
-  )
+  const topics = names.map((name) => ({ name }))
+  return byName(await inBatches(topics, { send: (some) => describe(client, some, options) }))
 }
 
 /** Returns all topics that this client may describe, sorted by name. */
 export async function listTopics(client: Client, options: AdminOptions = {}): Promise<TopicDescription[]> {
   checkCall('listTopics', options)
-  return await describe(client, null, options)
+  return byName(await describe(client, null, options))
+}
+
+function byName(topics: TopicDescription[]): TopicDescription[] {
+  return topics.sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 async function describe(
   client: Client,
-  topics: { name: string }[] | null,
+  topics: readonly { name: string }[] | null,
   options: AdminOptions,
 ): Promise<TopicDescription[]> {
   const request = { topics, allowAutoTopicCreation: false }
@@ -268,7 +287,7 @@ async function describe(
     { api: Metadata, request, reads: true, versionMin: topics === null ? 1 : 4 },
     options,
   )
-  return response.topics.map(toDescription).sort((a, b) => (a.name < b.name ? -1 : 1))
+  return response.topics.map(toDescription)
 }
 
 function toDescription(topic: ResponseOf<typeof Metadata>['topics'][number]): TopicDescription {

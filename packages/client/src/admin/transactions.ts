@@ -14,6 +14,7 @@ import type { Client } from '../client.ts'
 import { byTopic, fromTopics, type GroupPartition } from '../consumer/group/membership.ts'
 import { Coordinator } from '../coordinator.ts'
 import { retryRequest } from '../retry.ts'
+import { inBatches, outcomesOfEach } from './batches.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, adminRequest, errorOf } from './call.ts'
 import { checkList } from './forms.ts'
 import { checkCall, checkItems } from './option-names.ts'
@@ -87,8 +88,11 @@ export async function listTransactions(
   checkCall('listTransactions', options)
   await client.metadata.refresh(abortOf(options))
   const nodeIds = [...client.connections.brokers.keys()]
-  const found = await Promise.all(nodeIds.map(async (nodeId) => await listAt(client, nodeId, options)))
-  return found.flat().sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1))
+  const send = async (producerIds: readonly number[]) =>
+    (await Promise.all(nodeIds.map((nodeId) => listAt(client, nodeId, { ...options, producerIds })))).flat()
+  const ids = [...new Set(options.producerIds)]
+  const found = ids.length === 0 ? await send([]) : await inBatches(ids, { send })
+  return found.sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1))
 }
 
 async function listAt(
@@ -132,8 +136,11 @@ export async function describeTransactions(
 ): Promise<TransactionDescription[]> {
   checkCall('describeTransactions', options)
   checkList('describeTransactions', transactionalIds)
-  return await Promise.all(
-    transactionalIds.map(async (transactionalId) => {
+  return await outcomesOfEach(transactionalIds, {
+    isConcurrent: true,
+    signal: options.signal,
+    failed: (transactionalId, error) => ({ ...toDescription(transactionalId, -1, undefined), error }),
+    send: async (transactionalId) => {
       const coordinator = new Coordinator(client, transactionalId, { of: 'transaction' })
       const response = await coordinator.request({
         api: DescribeTransactions,
@@ -143,8 +150,8 @@ export async function describeTransactions(
         ...abortOf(options),
       })
       return toDescription(transactionalId, coordinator.nodeId ?? -1, response.transactionStates[0])
-    }),
-  )
+    },
+  })
 }
 
 function toDescription(
@@ -174,16 +181,16 @@ export async function describeProducers(
   checkCall('describeProducers', options)
   checkList('describeProducers', partitions)
   await client.metadata.refresh(abortOf(options))
-  const leaders = await Promise.all(
-    partitions.map(async (topicPartition) => options.nodeId ?? (await leaderOf(client, topicPartition, options))),
-  )
+  if (options.nodeId === undefined)
+    await client.metadata.findAll([...new Set(partitions.map(({ topic }) => topic))], abortOf(options))
+  const leaders = await Array.fromAsync(partitions, (one) => options.nodeId ?? leaderOf(client, one, options))
   const groups = Map.groupBy(partitions.keys(), (at) => leaders[at]!)
   const found = await Promise.all(
     Array.from(groups, async ([nodeId, indexes]) => {
       const requested = indexes.map((at) => partitions[at]!)
       return nodeId < 0
         ? requested.map(withoutLeader)
-        : await producersAt(client, { nodeId, partitions: requested }, options)
+        : await inBatches(requested, { send: (some) => producersAt(client, { nodeId, partitions: some }, options) })
     }),
   )
   return found.flat()

@@ -110,6 +110,7 @@ export class Producer {
       isSingleAttempt: this.#options.isSingleAttempt === true,
       isFull: () => accumulator.isFull,
       onTopicMissing: (topic) => this.#recreate(topic),
+      forgetGone: (isNeeded) => accumulator.forgetGone(isNeeded),
       onLogStart: this.#options.onLogStart,
       onSettled: (batch) => {
         accumulator.settled(batch)
@@ -393,6 +394,7 @@ export class Producer {
         this.#waitingBytes += change
         this.#unregisterIfIdle()
       },
+      onDrained: () => this.#waiting.delete(topic),
       signal: this.#disposing.signal,
     })
     this.#waiting.set(topic, sends)

@@ -119,6 +119,14 @@ export class RecordAccumulator {
     return Array.from(this.#unsettled, (batch) => batch.settled.promise)
   }
 
+  /** Drops the topics that no longer exist, unless one of their queues is needed. Returns whether it has dropped any. */
+  forgetGone(isNeeded: (queue: PartitionQueue) => boolean): boolean {
+    const { size } = this.#topics
+    for (const { name, queues } of this.#topics.values())
+      if (this.#client.metadata.isGone(name) && !queues.some(isNeeded)) this.#topics.delete(name)
+    return this.#topics.size < size
+  }
+
   /** Splits a batch that the broker has rejected for its records. */
   split(batch: ProducerBatch, blamed: Blame): ProducerBatch[] {
     const parts = batch.split(() => this.#newBatch(batch, Number.POSITIVE_INFINITY), blamed)

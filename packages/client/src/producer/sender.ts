@@ -6,7 +6,7 @@
  * was started, after each response, and when a delay expires. All delays share one timer. They run on the client's
  * active time, so no batch expires because the process was stalled.
  */
-import { asError, assert, Notifier } from '@ottla/base'
+import { asError, assert, halvesOf, Notifier } from '@ottla/base'
 import { pause, type Timer } from '@ottla/base/time'
 import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
@@ -54,6 +54,8 @@ export interface SenderOptions {
   readonly isFull: () => boolean
   /** Called repeatedly while a topic with buffered records does not exist. */
   readonly onTopicMissing: (topic: string) => void
+  /** Drops the state of deleted topics, unless one of their queues is needed. Returns whether it has dropped a queue. */
+  readonly forgetGone: (isNeeded: (queue: PartitionQueue) => boolean) => boolean
   readonly onLogStart?: ProducerOptions['onLogStart']
   /** Called for each batch that is acknowledged or has failed. */
   readonly onSettled: (batch: ProducerBatch) => void
@@ -66,6 +68,8 @@ export interface SenderTransactions extends ProduceTransactions {
    * Whether the partition's batches may be sent now. If not, the implementation calls `schedule` once they may be sent.
    */
   admits(queue: PartitionQueue): boolean
+  /** Whether the queue's next batch would continue its sequence. */
+  continues(queue: PartitionQueue): boolean
 }
 
 /** The maximum number of requests in flight to one broker. */
@@ -107,6 +111,8 @@ export class Sender {
   #timer: Timer | null = null
   #timerMs = Number.POSITIVE_INFINITY
   #sweptMs = 0
+  /** The refresh of the metadata after which deleted topics were last dropped. */
+  #checkedRefreshMs = Number.NEGATIVE_INFINITY
   /** Notified when no request is in flight. */
   readonly #idle = new Notifier()
   flushing = 0
@@ -301,8 +307,7 @@ export class Sender {
     try {
       await this.#exchange({ nodeId, connection }, group)
     } catch (error) {
-      for (const sent of group) this.#onFailure(sent, asError(error))
-      if (isRetriable(error)) this.#leaders.refresh()
+      await this.#onRequestFailed({ nodeId, connection }, group, asError(error))
     } finally {
       this.#requests.set(nodeId, this.#requests.get(nodeId)! - 1)
       if (this.#idle.hasWaiters && !this.#hasInFlight) this.#idle.notifyAll()
@@ -321,6 +326,21 @@ export class Sender {
     for (const sent of group) this.#onResponse(sent, { response: responses.responseFor(sent), from })
   }
 
+  /** A request that is too large for the broker has not been sent, so it is halved, and then its only batch is split. */
+  async #onRequestFailed(target: Target, group: readonly SentBatch[], error: Error): Promise<void> {
+    if (!(error instanceof ProtocolError && isTooLarge(error))) {
+      for (const sent of group) this.#onFailure(sent, error)
+      if (isRetriable(error)) this.#leaders.refresh()
+    } else if (group.length === 1) {
+      const advice = 'raise that setting, or send smaller records'
+      this.#onRejected(group[0]!, { error: produceError(group[0]!, error.error, { reason: error.message, advice }) })
+    } else {
+      const send = (half: readonly SentBatch[]) =>
+        this.#exchange(target, half).catch((failure: unknown) => this.#onRequestFailed(target, half, asError(failure)))
+      await Promise.all(halvesOf(group).map(send))
+    }
+  }
+
   #onResponse(sent: SentBatch, result: { response: PartitionResponse | undefined; from: ResponseSource }): void {
     const { response } = result
     const error = response === undefined ? 'UNKNOWN_SERVER_ERROR' : errorName(response.errorCode)
@@ -337,11 +357,9 @@ export class Sender {
   ): void {
     const { queue, topicId } = sent
     const reason = response?.recordErrors[0]?.batchIndexErrorMessage ?? response?.errorMessage ?? null
-    const failure = produceError(
-      sent,
-      error,
-      response === undefined ? 'the partition is missing from the response' : reason,
-    )
+    const failure = produceError(sent, error, {
+      reason: response === undefined ? 'the partition is missing from the response' : reason,
+    })
     if (isAboutRecords(failure)) return this.#onRejected(sent, { error: failure, response: response! })
     if (failure.retriable && !isBusy(failure)) this.#leaders.refresh()
     const topicPartition = { topic: queue.topic, topicId, partition: queue.partition }
@@ -362,12 +380,12 @@ export class Sender {
   }
 
   /** Splits a batch that was rejected for its records, until only the calls at fault are left to fail. */
-  #onRejected(sent: SentBatch, { error, response }: { error: ProtocolError; response: PartitionResponse }): void {
+  #onRejected(sent: SentBatch, { error, response }: { error: ProtocolError; response?: PartitionResponse }): void {
     const { queue, batch } = sent
     if (batch.isSettled) return
     if (!queue.isHead(batch)) return queue.requeue(batch)
     batch.separateCalls()
-    const blamed = blameOf(sent, { error: error.error, response })
+    const blamed: Blame = response === undefined ? new Map() : blameOf(sent, { error: error.error, response })
     const reject = (part: ProducerBatch): void => this.#complete(part, () => queue.rejected(part, { error, blamed }))
     const canSplit = isTooLarge(error) ? batch.isDivisible : batch.callCount > 1
     if (!canSplit || blamed.size === batch.callCount) return reject(batch)
@@ -442,6 +460,21 @@ export class Sender {
         this.#complete(batch, () => batch.fail(this.#timeoutError(queue, batch.lastError)))
       }
     }
+    this.#forgetGone()
+  }
+
+  /**
+   * The report of a deletion may come from a lagging broker, and the leader would take a new queue's first batch for a
+   * duplicate of an old one. So no new queue may get a producer id and epoch that a dropped queue has used.
+   */
+  #forgetGone(): void {
+    const { refreshedMs } = this.#client.metadata
+    if (refreshedMs === this.#checkedRefreshMs) return
+    this.#checkedRefreshMs = refreshedMs
+    const { forgetGone, transactions } = this.#options
+    const hasDropped = forgetGone((queue) => !queue.isEmpty || transactions?.continues(queue) === true)
+    const { current } = this.#identities
+    if (hasDropped && current !== null) this.#identities.discard(current)
   }
 
   /**
@@ -508,14 +541,18 @@ export class Sender {
 }
 
 /** Builds an error that includes the partition, the batch size, the broker's reason, and a remedy. */
-function produceError({ queue, batch }: SentBatch, error: ErrorName, reason: string | null): ProtocolError {
+function produceError(
+  { queue, batch }: SentBatch,
+  error: ErrorName,
+  { reason, advice = ADVICE[error] }: { reason: string | null; advice?: string | undefined },
+): ProtocolError {
   const size = `${batch.recordCount} ${batch.recordCount === 1 ? 'record' : 'records'} in ${batch.bytes().length} bytes`
-  const advice = ADVICE[error] === undefined ? '' : `; ${ADVICE[error]}`
+  const remedy = advice === undefined ? '' : `; ${advice}`
   const because = reason === null || reason === '' ? '' : ` (${reason})`
   const Failure = isBeforeAppend(error) && !batch.mayBeStored ? RejectedBatchError : ProtocolError
   return new Failure(
     error,
-    `Cannot produce ${size} to "${queue.topic}-${queue.partition}": ${error}${because}${advice}`,
+    `Cannot produce ${size} to "${queue.topic}-${queue.partition}": ${error}${because}${remedy}`,
   )
 }
 
@@ -525,7 +562,7 @@ function blameOf(sent: SentBatch, { error, response }: { error: ErrorName; respo
   for (const { batchIndex, batchIndexErrorMessage: reason } of blamedRecords(error, response)) {
     const delivery = deliveries[batchIndex]
     if (delivery !== undefined && !blamed.has(delivery))
-      blamed.set(delivery, produceError(sent, error, reason ?? response.errorMessage))
+      blamed.set(delivery, produceError(sent, error, { reason: reason ?? response.errorMessage }))
   }
   return blamed
 }

@@ -184,6 +184,13 @@ export class TransactionProtocol {
     return false
   }
 
+  /** Whether the queue's next batch would continue its sequence. With version 2, that ends with each transaction. */
+  continues({ identity }: PartitionQueue): boolean {
+    return (
+      identity !== null && identity.producerId === this.#identity?.producerId && identity.epoch === this.#identity.epoch
+    )
+  }
+
   /**
    * Resolves when the group coordinator has stored the offsets, which take effect when the transaction commits. With
    * `topicsMayGo`, an unknown topic is reported to the caller. Otherwise the request is retried, because the

@@ -30,6 +30,8 @@ export interface WaitingSendsOptions {
   readonly accumulator: RecordAccumulator
   /** Called when the total size of the waiting records changes, with the difference in bytes. */
   readonly onBytes: (change: number) => void
+  /** Called when no call waits and no lookup runs, so that this object can be dropped. */
+  readonly onDrained: () => void
   /** Aborts the topic lookup. */
   readonly signal: AbortSignal
 }
@@ -95,6 +97,7 @@ export class WaitingSends {
       this.rejectAll(asError(error))
     } finally {
       this.#isDraining = false
+      this.#options.onDrained()
     }
   }
 

@@ -37,13 +37,16 @@ const SCENARIO_MS_MAX = 600_000
 export type TwoBrokers = Awaited<ReturnType<typeof start>>
 
 /** Returns the body of a test. Time advances by itself while the scenario waits. */
-export function onTwoBrokers(scenario: (cluster: TwoBrokers) => Promise<void>): (t: TestContext) => Promise<void> {
+export function onTwoBrokers(
+  scenario: (cluster: TwoBrokers) => Promise<void>,
+  settings: Readonly<Record<string, string>> = {},
+): (t: TestContext) => Promise<void> {
   return async (t) => {
     await loadedApis()
     const time = new FakeTime({ isAlone: true })
     const run = async (): Promise<void> => {
       await using stack = new AsyncDisposableStack()
-      await scenario(await start(t, { time, stack }))
+      await scenario(await start(t, { time, stack, more: settings }))
     }
     await time.until(run(), { withinMs: SCENARIO_MS_MAX })
   }
@@ -70,7 +73,10 @@ export function reasonOf(error: (Error & { readonly error?: string }) | null): s
   return error === null ? 'done' : (error.error ?? error.message)
 }
 
-async function start(t: TestContext, { time, stack }: { time: FakeTime; stack: AsyncDisposableStack }) {
+async function start(
+  t: TestContext,
+  { time, stack, more }: { time: FakeTime; stack: AsyncDisposableStack; more: object },
+) {
   const store = new MemoryStore()
   const network = new MemoryNetwork({ timers: time })
   const portsOn = (host: string, seed: number) => {
@@ -78,7 +84,7 @@ async function start(t: TestContext, { time, stack }: { time: FakeTime; stack: A
   }
   const startBroker = async (host: string, id: number) => {
     const ports = { ...portsOn(host, id), logger: new MemoryLogger(), openStore: async () => new StoreView(store) }
-    const settings = { ...SETTINGS, 'node.id': `${id}` }
+    const settings = { ...SETTINGS, ...more, 'node.id': `${id}` }
     return stack.use(await Broker.start({ storage: 'memory', host, port: 9092, settings, ports }))
   }
   await startBroker('own', 1)

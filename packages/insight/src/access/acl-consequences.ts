@@ -3,7 +3,7 @@
  * access.
  */
 import type { Client } from '@ottla/client'
-import { type Acl, explainAccess, listAcls } from '@ottla/client/admin'
+import { type Acl, aclIdentity, explainAccess, listAcls } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import type { AclWarning } from '../views.ts'
 import { CLUSTER, type Resource } from './acls.ts'
@@ -72,8 +72,8 @@ export async function superUserNotes(client: Client, added: readonly Acl[]): Pro
 
 export function warningsOf({ add, remove }: AclChange, situation: Situation): AclWarning[] {
   const { existing, allowsUnlisted } = situation
-  const removed = new Set(remove.map(keyOf))
-  const after = [...existing.filter((acl) => !removed.has(keyOf(acl))), ...add]
+  const removed = new Set(remove.map(aclIdentity))
+  const after = [...existing.filter((acl) => !removed.has(aclIdentity(acl))), ...add]
   const warning = (kind: AclWarning['kind'], resource: Resource, certain: boolean): AclWarning => {
     const { resourceType, resourceName, patternType } = resource
     return { kind, resourceType, resourceName, prefixed: patternType === 'prefixed', certain }
@@ -96,7 +96,9 @@ function locksOut(after: readonly Acl[], { existing, author, allowsUnlisted }: S
   // Whoever manages ACLs although the ACLs do not allow it is a super user.
   if (author.isSuperUser === true || before === false || then === true) return false
   const isOnCluster = (acl: Acl): boolean => covers(acl, WHOLE_CLUSTER)
-  const [old, next] = [existing, after].map((acls) => ownOf(acls.filter(isOnCluster), author).map(keyOf).toSorted())
+  const [old, next] = [existing, after].map((acls) =>
+    ownOf(acls.filter(isOnCluster), author).map(aclIdentity).toSorted(),
+  )
   const isUnaffected = before === null && then === null && old!.join() === next!.join()
   if (isUnaffected) return false
   return then === false && author.isSuperUser === false ? true : null
@@ -143,10 +145,6 @@ function covers({ resourceType, resourceName, patternType }: Acl, resource: Omit
 
 function resourceKeyOf({ resourceType, patternType, resourceName }: Resource): string {
   return `${resourceType} ${patternType} ${resourceName}`
-}
-
-function keyOf(acl: Acl): string {
-  return JSON.stringify([resourceKeyOf(acl), acl.principal, acl.host, acl.permission, acl.operation])
 }
 
 async function authorOf(client: Client, user: string | null): Promise<Author> {

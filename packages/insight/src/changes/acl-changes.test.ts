@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createAcls, deleteAcls } from '@ottla/client/admin'
+import { createAcls, deleteAcls, matchingAcls } from '@ottla/client/admin'
 import { aclOf, aclText, onTwoBrokers, reasonOf, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import type { Acl } from '@ottla/protocol'
 import { ProtocolError } from '@ottla/protocol'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
-import { addAcls, planAclRemoval, removeAcls } from './acl-changes.ts'
+import { addAcls, removeAcls } from './acl-changes.ts'
 import type { ChangeResult } from './change-result.ts'
 
 const A = 'ann allow read topic a'
@@ -59,7 +59,7 @@ for (const [event, act, result, left] of CASES) {
     `a removal reports each ACL if ${event} after the plan`,
     onTwoBrokers(async (fixture) => {
       await addAcls(fixture.client, [A, B, OTHER].map(aclOf))
-      assert.deepEqual((await planAclRemoval(fixture.client, QUERIES)).map(aclText), [A, B])
+      assert.deepEqual((await matchingAcls(fixture.client, QUERIES)).map(aclText), [A, B])
       await act(fixture)
       assert.deepEqual(linesOf(await removeAcls(fixture.client, QUERIES)), result)
       fixture.faults.clear()

@@ -2,7 +2,7 @@
  * The entry point for the planners and executors of destructive operations. The command line and the console only
  * present them.
  */
-export { addAcls, planAclRemoval, removeAcls } from './acl-changes.ts'
+export { addAcls, removeAcls } from './acl-changes.ts'
 export { type ChangeResult, errorsOf, StalePlanError } from './change-result.ts'
 export { credentialsOf, removeCredentials, setPassword } from './credential-changes.ts'
 export { checkDeletion } from './deletion-check.ts'

@@ -2,9 +2,9 @@
  * Plans and executes the deletion of a topic's oldest records. The plan fixes the offsets, so neither a delay nor a
  * retry deletes records that arrive later.
  */
+import { inParallel } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { deleteRecords, describeTopics, type OffsetSpec, type TopicDescription } from '@ottla/client/admin'
-import { inParallel } from '../in-parallel.ts'
 import { offsetsWherePossible } from '../offsets/partition-offsets.ts'
 import { type ChangeOptions, type ChangeResult, type Failure, resultOf, StalePlanError } from './change-result.ts'
 import { leavesOutcomeUnknown, retryChange } from './retry-change.ts'

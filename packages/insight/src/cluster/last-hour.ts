@@ -2,7 +2,7 @@
  * The traffic and the lag of the last hour. Both are computed from the timestamps of records and commits, so nothing is
  * stored, and they are complete on the first request.
  */
-import { listOffsets } from '@ottla/client'
+import { listExistingOffsets } from '@ottla/client/admin'
 import type { Access } from '../cluster-memory.ts'
 import { lagHistory, pastTimes } from '../groups/lag-history.ts'
 import type { LastHour } from '../views.ts'
@@ -17,7 +17,7 @@ const PARTITIONS_MAX = 2_000
 /** The overview is opened often, so it makes this many times fewer lookups than the page of a group. */
 const ECONOMY = 3
 
-/** `groups` are the names of those whose lag is wanted. A group that cannot be read is omitted. */
+/** `groups` are the names of those whose lag is wanted. A group that cannot be read is omitted, like a deleted topic. */
 export async function lastHour(access: Access, groups: readonly string[]): Promise<LastHour> {
   const lagOf = (name: string) =>
     lagHistory(access, name, MINUTES).then(
@@ -37,7 +37,9 @@ async function trafficOf({ client, memory }: Access): Promise<LastHour['traffic'
   const led = all.filter(({ leader }) => leader >= 0)
   const queries = led.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
   const timesMs = pastTimes({ nowMs: client.ports.clock.wallMs(), minutes: MINUTES, partitions: ECONOMY * led.length })
-  const ends = await listOffsets(client, queries, { timeoutMs: RESPONSE_MS_MAX })
+  const ends = (await listExistingOffsets(client, queries, { timeoutMs: RESPONSE_MS_MAX })).filter(
+    (end) => end !== null,
+  )
   const lookups = timesMs.flatMap((atMs) =>
     ends.map(({ topic, partition, offset }) => ({ topic, partition, endOffset: offset, atMs })),
   )

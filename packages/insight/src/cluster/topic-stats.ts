@@ -1,7 +1,7 @@
 /** Computes the topic statistics that are expensive to obtain: size, record count and the time of the newest record. */
 
-import { type Client, listOffsets } from '@ottla/client'
-import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin'
+import type { Client } from '@ottla/client'
+import { describeConfigs, describeTopics, listExistingOffsets, type TopicDescription } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { onTopic } from '../access/known-permissions.ts'
 import type { Access } from '../cluster-memory.ts'
@@ -129,8 +129,8 @@ async function offsetsOf(
   const found = new Map<LedPartition, number>()
   const requests = [...Map.groupBy(led, ({ leader }) => leader).values()].map(async (some) => {
     const queries = some.map(({ topic, partition }) => ({ topic, partition, at }))
-    const results = await listOffsets(client, queries, { timeoutMs: RESPONSE_MS_MAX }).catch(() => [])
-    for (const [i, { offset }] of results.entries()) found.set(some[i]!, offset)
+    const results = await listExistingOffsets(client, queries, { timeoutMs: RESPONSE_MS_MAX }).catch(() => [])
+    for (const [i, result] of results.entries()) if (result !== null) found.set(some[i]!, result.offset)
   })
   await Promise.all(requests)
   return found

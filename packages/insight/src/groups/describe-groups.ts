@@ -1,10 +1,10 @@
 /** Describes groups for the console's pages: their state, members, lag and health status. */
 
+import { inParallel } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeGroups, describeShareRecords, type GroupDescription, listGroups } from '@ottla/client/admin'
 import { onGroup } from '../access/known-permissions.ts'
 import { RESPONSE_MS_MAX } from '../cluster/log-directories.ts'
-import { inParallel } from '../in-parallel.ts'
 import type { Group, GroupProblem, GroupSummary, RecordsInFlight, Subtopology } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess, groupLags, type LagQuery, type PartitionLag } from './group-lag.ts'
 import {

@@ -3,9 +3,9 @@
  * group, so only one console page calls it.
  */
 
+import { inParallel } from '@ottla/base'
 import { describeGroups, type GroupListing, hasError, listGroupOffsets, listGroups } from '@ottla/client/admin'
 import { onGroup } from '../access/known-permissions.ts'
-import { inParallel } from '../in-parallel.ts'
 import type { TopicGroup } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess } from './group-lag.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'

@@ -3,11 +3,11 @@
  * offsets, so the groups share these requests. They share neither a slow coordinator, which would add to their lags,
  * nor the failure of a partition.
  */
+import { inParallel } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { type GroupOffset, type GroupPosition, groupPositions, listGroupOffsets, withLags } from '@ottla/client/admin'
 import { RequestTimeoutError } from '@ottla/client/errors'
-import { inParallel } from '../in-parallel.ts'
 
 /** How long a group's commits wait for those of other groups. Records that arrive meanwhile count as lag. */
 const LINGER_MS = 250

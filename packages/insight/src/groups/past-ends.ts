@@ -2,7 +2,8 @@
  * Caches the end offsets that partitions had at past times. The end offset at a time is the offset of the first record
  * after that time. These values never change, so each offset is looked up only once.
  */
-import { type Client, listOffsets } from '@ottla/client'
+import type { Client } from '@ottla/client'
+import { listExistingOffsets } from '@ottla/client/admin'
 import { dropOldest } from '../drop-oldest.ts'
 
 export interface PartitionAtTime {
@@ -26,10 +27,11 @@ export class PastEnds {
     const queries = [...unknown.values()].map(({ topic, partition, atMs }) => {
       return { topic, partition, at: { timestampMs: atMs } }
     })
-    const results = await listOffsets(client, queries)
-    // If no record has arrived since that time, the past end offset equals the current end offset.
+    const offsets = (await listExistingOffsets(client, queries)).map((result) => result?.offset ?? -1)
+    // If no record has arrived since that time, the past end offset equals the current end offset. A topic that has just
+    // been deleted counts as one without records.
     const found = new Map(
-      [...unknown].map(([key, { endOffset }], i) => [key, results[i]!.offset < 0 ? endOffset : results[i]!.offset]),
+      [...unknown].map(([key, { endOffset }], i) => [key, offsets[i]! < 0 ? endOffset : offsets[i]!]),
     )
     const ends = lookups.map((lookup) => this.#ends.get(keyOf(lookup)) ?? found.get(keyOf(lookup))!)
     for (const [key, offset] of found) this.#ends.set(key, offset)

@@ -1,8 +1,8 @@
 /** Looks up partition offsets for tools that show partial results while a broker is unavailable. */
+import { inParallel } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
-import { inParallel } from '../in-parallel.ts'
 
 /**
  * How long to wait for a partition that has no leader or an unresponsive leader, in ms. A leader election takes less

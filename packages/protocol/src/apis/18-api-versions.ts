@@ -29,5 +29,7 @@ export const ApiVersions = api(18, 'ApiVersions', {
     zkMigrationReady:       bool.tag(3, 3).default(false).ignorable(),
     // An Ottla extension: whether the broker has accepted the principal that the request forwarded.
     knowsCaller:            bool.tag(1000, 3).default(false).ignorable(),
+    // An Ottla extension, only for Ottla's client: the value of `socket.request.max.bytes`.
+    requestBytesMax:        int32.tag(1001, 3).default(-1).ignorable(),
   },
 })

@@ -198,7 +198,9 @@ export class ForwardingClient implements AsyncDisposable {
       // Wait until the change is visible in this broker's image before returning.
       await this.caughtUp()
       return result
-    } catch {
+    } catch (error) {
+      // Nothing was sent, and no retry would fit.
+      if (error instanceof ProtocolError && error.error === 'MESSAGE_TOO_LARGE') return failAll(call, error)
       await this.#drop(line)
       return failAll(call, call.method === READ_ONLY_METHOD ? notController() : timedOut())
     }

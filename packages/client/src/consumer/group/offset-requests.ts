@@ -133,17 +133,20 @@ export function splitByIdPresence(offsets: readonly NewOffset[]): NewOffset[][] 
 }
 
 function topicsByName(offsets: readonly NewOffset[]) {
-  return byTopic(offsets).map(({ topic: name }) => ({
-    name,
-    partitions: offsets
-      .filter(({ topic }) => topic === name)
-      .map(({ partition: partitionIndex, offset: committedOffset, leaderEpoch = -1, metadata = '' }) => ({
-        partitionIndex,
-        committedOffset,
-        committedLeaderEpoch: leaderEpoch,
-        committedMetadata: metadata,
-      })),
-  }))
+  return Array.from(
+    Map.groupBy(offsets, ({ topic }) => topic),
+    ([name, some]) => ({
+      name,
+      partitions: some.map(
+        ({ partition: partitionIndex, offset: committedOffset, leaderEpoch = -1, metadata = '' }) => ({
+          partitionIndex,
+          committedOffset,
+          committedLeaderEpoch: leaderEpoch,
+          committedMetadata: metadata,
+        }),
+      ),
+    }),
+  )
 }
 
 function topicsById(offsets: readonly NewOffset[]) {

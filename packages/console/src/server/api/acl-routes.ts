@@ -1,5 +1,5 @@
 /** The routes that list, change and explain ACLs. */
-import { type AccessDecision, type Acl, explainAccess, listAcls } from '@ottla/client/admin'
+import { type AccessDecision, type Acl, explainAccess, listAcls, matchingAcls } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import {
   accessQueryOf,
@@ -10,7 +10,7 @@ import {
   ruleText,
   superUserNotes,
 } from '@ottla/insight/access'
-import { addAcls, planAclRemoval, removeAcls } from '@ottla/insight/changes'
+import { addAcls, removeAcls } from '@ottla/insight/changes'
 import { ACL_OPERATIONS, ACL_RESOURCE_TYPES } from '@ottla/protocol'
 import { HttpError } from '@ottla/service'
 import type { AccessAnswer, AclEntry, AclPlan, Decision } from '../../api.ts'
@@ -52,7 +52,7 @@ export const ACL_ROUTES: readonly Route[] = [
     changes: false,
     handle: async ({ body }, { client, user }): Promise<AclPlan> => {
       const change = changeOf(body)
-      const [add, remove] = 'add' in change ? [change.add, []] : [[], await planAclRemoval(client, [change.remove])]
+      const [add, remove] = 'add' in change ? [change.add, []] : [[], await matchingAcls(client, [change.remove])]
       return {
         acls: [...add, ...remove].map(entryOf),
         warnings: await aclWarnings(client, { change: { add, remove }, user }),

@@ -1,4 +1,5 @@
 /** The admin operations on groups and their offsets. */
+import { inParallel } from '@ottla/base'
 import { type Client, Coordinator, retryRequest } from '@ottla/client'
 import * as admin from '@ottla/client/admin'
 import { commitOnce, fetchAllOnce } from '@ottla/client/consumer'
@@ -39,7 +40,7 @@ export async function describeGroup(client: Client, groupId: string): Promise<Ap
 
 export async function describeGroups(client: Client, groupIds: string[]): Promise<Api.GroupDescriptions> {
   checkArray(groupIds, 'groupIds')
-  return { groups: await Promise.all(groupIds.map((groupId) => describeGroup(client, groupId))) }
+  return { groups: await inParallel(groupIds, (groupId) => describeGroup(client, groupId)) }
 }
 
 export async function deleteGroups(client: Client, groupIds: string[]): Promise<Api.DeleteGroupsResult[]> {
@@ -56,9 +57,7 @@ export async function deleteGroups(client: Client, groupIds: string[]): Promise<
 export async function fetchOffsets(client: Client, { groupId, topics, resolveOffsets }: ArgumentOf<'fetchOffsets'>) {
   checkName(groupId, 'groupId')
   checkArray(topics ?? [], 'topics')
-  const partitions = topics?.length
-    ? (await Promise.all(topics.map((topic) => partitionsOf(client, topic)))).flat()
-    : null
+  const partitions = topics?.length ? (await inParallel(topics, (topic) => partitionsOf(client, topic))).flat() : null
   const coordinator = new Coordinator(client, groupId)
   const rows = await retryRequest(client, () => fetchAllOnce(coordinator, { partitions, identity: null }), {
     timeoutMs: TIMEOUT_MS,
