@@ -19,6 +19,7 @@ import { raceRows } from './rows/race-rows.ts'
 import { readRows } from './rows/read-rows.ts'
 import { replicatedRows } from './rows/replicated-rows.ts'
 import { rivalRows } from './rows/rival-rows.ts'
+import { scaleRows } from './rows/scale-rows.ts'
 import { sizingRows } from './rows/sizing-rows.ts'
 import { ONE_BROKER_CURVE, steadyRows } from './rows/steady-rows.ts'
 import { volumeRows } from './rows/volume-rows.ts'
@@ -61,6 +62,7 @@ const GROUPS = [
   rivalRows,
   clientRows,
   groupRows,
+  scaleRows,
   growthRows,
 ]
 

@@ -236,7 +236,7 @@ async function queryLeader(
     const connection = await client.connections.to(target.leaderId, 'main', abortOf(options))
     const versions = target.queries.map(({ at }) => (typeof at === 'string' ? NAMED[at].version : 1))
     const response = await connection.request(ListOffsets, requestOf(client, target.queries, options), {
-      versionMin: Math.max(...versions),
+      versionMin: Math.max(...new Set(versions)),
       ...abortOf(options),
     })
     return collectResults(target.queries, response.topics, results)

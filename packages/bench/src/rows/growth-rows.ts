@@ -1,89 +1,54 @@
 /**
- * The cost of a tenfold increase in partitions, topics, groups, connections or bytes per partition. The broker's time
- * and memory must grow at most linearly, and a request for a single entity must cost the same at every size. growth/
- * defines what is created and which requests are measured.
+ * What each feature costs at ten times a usual size, through the client, the command line and HTTP. The figures are
+ * ratios of CPU time and of memory, so a busy machine disturbs them little. growth/ defines and measures the steps.
  */
-import { statfsSync } from 'node:fs'
-import { systemClock, systemTimers } from '@ottla/base/time'
-import { crowdOf, DIMENSIONS, type Dimension, join, make } from '../growth/dimensions.ts'
-import { GROUP, MEMBER, OPERATIONS, TOPIC } from '../growth/operations.ts'
-import { residentMegabytes, spentBetween, threadTimes } from '../process-usage.ts'
+import { SCENARIOS } from '../growth/scenarios.ts'
+import { type Cost, idleCosts, Trial } from '../growth/trial.ts'
 import type { Row, Sample } from '../row.ts'
 import { type Field, ownBrokers } from '../systems/field.ts'
-import type { LiveBroker } from '../systems/system.ts'
 
-const SETTLE_MS = 1000
-const REST_MS = 3000
-/** Each operation is repeated for this long, and at least a few times, after a warm-up of the same duration. */
-const OPERATION_MS = 300
-const REPEATS_MIN = 3
-/** The disk space that records need, as a multiple of their size. */
-const SPACE_FACTOR = 1.5
+const FACTOR = 10
+/** Smaller costs are mostly noise, so they count as these. */
+const CPU_MS_MIN = 100
+const MEGABYTES_MIN = 32
+const SETTINGS = {
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': 'User:ANONYMOUS',
+  'offsets.topic.num.partitions': '3',
+  'share.coordinator.state.topic.num.partitions': '3',
+  'transaction.state.log.num.partitions': '3',
+}
 
-export function growthRows({ bench, ottla, release }: Field): Row[] {
-  const rowOf = (dimension: Dimension, size: number): Row => ({
-    name: `growth: ${size.toLocaleString('en-US')} ${dimension.name}`,
+export function growthRows({ bench, ottla }: Field): Row[] {
+  return SCENARIOS.map(({ title, size, run }) => ({
+    name: `growth: ${title}`,
     warmUp: 'none',
-    roundsMax: 3,
-    contenders: ownBrokers([ottla, release], async (system) => async () => {
-      const [directory, count] = [bench.newPath(), bench.count(size)]
-      checkSpace(bench.directory, count * (dimension.bytesEach ?? 0) * SPACE_FACTOR)
-      const started = await system.start({ directory, keepsData: true, isComplete: true })
-      const sample = await measure(started, { dimension, count })
-      await using again = await system.start({ directory })
-      return { ...sample, 'start ms': again.readyMs }
+    roundsMax: 1,
+    contenders: ownBrokers([ottla], async () => async () => {
+      await using broker = await ottla.start({ settings: SETTINGS })
+      const site = { bench, broker, command: await ottla.install() }
+      const idle = await bench.once('idle tools', () => idleCosts(site))
+      const costsAt = async (count: number): Promise<ReadonlyMap<string, Cost>> => {
+        const trial = new Trial({ ...site, idle }, count)
+        await run(trial)
+        return trial.costs
+      }
+      const usual = bench.count(size)
+      // Without a warm-up, the usual size would pay for the compilation, and so hide a steep growth.
+      await costsAt(usual)
+      return ratiosOf(await costsAt(usual), await costsAt(FACTOR * usual))
     }),
+  }))
+}
+
+function ratiosOf(usual: ReadonlyMap<string, Cost>, large: ReadonlyMap<string, Cost>): Sample {
+  const figures = [...large].flatMap(([step, { cpuMs, megabytes }]) => {
+    const before = usual.get(step)!
+    return [
+      [`${step}: CPU ms`, cpuMs],
+      [`${step}: CPU ×`, Math.max(CPU_MS_MIN, cpuMs) / Math.max(CPU_MS_MIN, before.cpuMs)],
+      [`${step}: memory ×`, Math.max(MEGABYTES_MIN, megabytes) / Math.max(MEGABYTES_MIN, before.megabytes)],
+    ]
   })
-  return DIMENSIONS.flatMap((dimension) => dimension.sizes.map((size) => rowOf(dimension, size)))
-}
-
-function checkSpace(directory: string, bytes: number): void {
-  const { bavail, bsize } = statfsSync(directory)
-  if (bavail * bsize < bytes) throw new Error(`The row needs ${Math.ceil(bytes / 1e9)} GB of free disk space`)
-}
-
-async function measure(
-  started: LiveBroker,
-  { dimension, count }: { dimension: Dimension; count: number },
-): Promise<Sample> {
-  await using broker = started
-  await using stack = new AsyncDisposableStack()
-  const crowd = await crowdOf(broker.bootstrap, stack)
-  await make(crowd.client, [{ name: TOPIC, partitions: 1, replicationFactor: 1 }])
-  const memberEpoch = await join(crowd.connection, GROUP, MEMBER)
-  const sample = await measureCreation(broker, () => dimension.create(crowd, count))
-  sample['CPU time of a second at rest ms'] =
-    ((await cpuSeconds(broker, () => systemTimers.sleep(REST_MS))) / REST_MS) * 1e6
-  const surrounding = { ...crowd, httpUrl: broker.httpUrl!, memberEpoch, nowMs: systemClock.wallMs() }
-  for (const { metric, run } of OPERATIONS) {
-    let repeats = 0
-    const repeat = async (): Promise<void> => {
-      const endMs = systemClock.monotonicMs() + OPERATION_MS
-      for (repeats = 0; repeats < REPEATS_MIN || systemClock.monotonicMs() < endMs; repeats++) await run(surrounding)
-    }
-    await repeat()
-    sample[metric] = ((await cpuSeconds(broker, repeat)) / repeats) * 1e6
-  }
-  return sample
-}
-
-async function measureCreation(broker: LiveBroker, create: () => Promise<void>): Promise<Record<string, number>> {
-  const [megabytes, startMs] = [residentMegabytes(broker.pids[0]!), systemClock.monotonicMs()]
-  let tookMs = 0
-  const seconds = await cpuSeconds(broker, async () => {
-    await create()
-    tookMs = systemClock.monotonicMs() - startMs
-    await systemTimers.sleep(SETTLE_MS)
-  })
-  return {
-    'creation of all ms': tookMs,
-    'CPU time of the creation ms': seconds * 1000,
-    'memory for all MB': residentMegabytes(broker.pids[0]!) - megabytes,
-  }
-}
-
-async function cpuSeconds({ pids }: LiveBroker, work: () => Promise<void>): Promise<number> {
-  const before = threadTimes(pids)
-  await work()
-  return spentBetween(before, threadTimes(pids)).work
+  return Object.fromEntries(figures)
 }
