@@ -83,7 +83,11 @@ export function outcomesOfEach<Item, Result>(
     readonly send: (item: Item) => Promise<Result>
   },
 ): Promise<Result[]> {
-  return outcomesInBatches(items, { ...others, weightMax: 1, send: async ([item]) => [await send(item!)] })
+  return outcomesInBatches<Item, Result>(items, {
+    ...others,
+    weightMax: 1,
+    send: async ([item]) => [await send(item!)],
+  })
 }
 
 function batchesOf<Item>(
