@@ -163,6 +163,7 @@ async function describeSome(
     },
     options,
   )
+  if (resources.length === 1) return [descriptionOf(resources[0]!, results[0])]
   // Apache Kafka lists the denied resources last.
   const byResource = new Map(results.map((result) => [`${result.resourceType} ${result.resourceName}`, result]))
   return resources.map((one) => descriptionOf(one, byResource.get(`${RESOURCE_TYPES[one.type]} ${one.name}`)))
