@@ -38,10 +38,12 @@ test(
       const links = new Map(Object.entries({ old: 'a setting', a: 'old', b: 'old', foreign: 'another' }))
       const promoted: string[] = []
       let round = 0
-      fixture.faults.on(DescribeConfigs, async ({ resources }) => {
-        const value = links.get(resources[0]!.resourceName)
-        return { results: [{ errorCode: 0, configs: value === undefined ? [] : [{ name: 'mirror.link', value }] }] }
-      })
+      fixture.faults.on(DescribeConfigs, async ({ resources }) => ({
+        results: resources.map((resource) => {
+          const value = links.get(resource.resourceName)
+          return { ...resource, errorCode: 0, configs: value === undefined ? [] : [{ name: 'mirror.link', value }] }
+        }),
+      }))
       fixture.faults.on(IncrementalAlterConfigs, async ({ resources }) => {
         const { resourceName, configs } = resources[0]!
         fixture.time.after(200, () => {
