@@ -22,19 +22,19 @@ export async function changedCluster(site: Site): Promise<void> {
   await site.step('move that host again', () => move(site, 'kafka4', 'kafka2'), { isFailure: true })
 }
 
-async function addressOf(machine: Machine): Promise<string> {
-  return (await machine.run(`getent hosts ${machine.name}`)).split(' ')[0]!
+async function addressOf(site: Site, machine: Machine): Promise<string> {
+  return (await site.operate(`getent hosts ${machine.name}`)).split(' ')[0]!
 }
 
 async function installWithObstacles(site: Site): Promise<void> {
   const [first, second, third] = site.machines as [Machine, Machine, Machine]
   // For itself, kafka1 has a public address, which is on none of its interfaces.
-  const own = await addressOf(first)
+  const own = await addressOf(site, first)
   await first.run(`iptables -t nat -A OUTPUT -d 198.51.100.1 -j DNAT --to ${own}
     ip route add 198.51.100.1 dev eth0; sed -i 's/^${own} /198.51.100.1 /' /etc/hosts`)
   await slip(site, first, { told: /If NAT leads that address here.*--names kafka1=ADDRESS/ })
   await site.operate(`ottla setup update prod --names kafka1=${own},localhost`)
-  const further = (await addressOf(third)).replace(/\d+$/, '203')
+  const further = (await addressOf(site, third)).replace(/\d+$/, '203')
   await third.run(
     `ip addr add ${further}/24 dev eth0; ip route replace ${further.replace(/\d+$/, '0')}/24 dev eth0 src ${further}`,
   )
@@ -53,7 +53,7 @@ async function installWithObstacles(site: Site): Promise<void> {
 }
 
 async function changeSettings(site: Site): Promise<void> {
-  const names = await site.onAll(addressOf)
+  const names = await site.onAll((machine) => addressOf(site, machine))
   const outside = block('cloud-machines', '--outside').replaceAll(/k(\d)\.example\.com/g, (_, n) => names[n - 1]!)
   console.log(await site.operate(`${outside}\n${block('change-hosts', '--set audit.enable')}`))
   assert.doesNotMatch(await site.operate(installOn('kafka1')), /restart|Changed/)
@@ -93,7 +93,7 @@ async function move(site: Site, from: string, to: string): Promise<void> {
   const machine = await site.boot(to)
   site.machines[1] = machine
   await prepare(site, machine)
-  await site.operate(`ottla setup update prod --outside ${from}=${await addressOf(machine)}`)
+  await site.operate(`ottla setup update prod --outside ${from}=${await addressOf(site, machine)}`)
   const names: Record<string, string> = { kafka2: from, kafka4: to }
   const output = await site.operate(
     block('cloud-machines', '--replace-host').replaceAll(/kafka[24]/g, (name) => names[name]!),

@@ -2,7 +2,7 @@
 import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeConfigs, listBrokers } from '@ottla/client/admin'
-import { AuthenticationError } from '@ottla/client/errors'
+import { AuthenticationError, BrokersUnreachableError } from '@ottla/client/errors'
 import type { AskBroker } from '@ottla/setup'
 import type { CommandContext } from '../context.ts'
 
@@ -23,7 +23,7 @@ export function askBrokerWith({ openClient, signal }: CommandContext): AskBroker
       signal.throwIfAborted()
       return {
         type: error instanceof AuthenticationError ? 'rejected' : 'unreachable',
-        reason: errorMessageOf(error),
+        reason: errorMessageOf((error instanceof BrokersUnreachableError && error.cause) || error),
       }
     }
   }
