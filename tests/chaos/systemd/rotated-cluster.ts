@@ -47,7 +47,7 @@ export async function recoveredCluster(site: Site): Promise<void> {
   await site.operate(block('rotation', 'setup export'))
   await site.operate('cp -a prod trial; ottla setup rotate trial --step 1')
   await refused(site, 'ottla setup rotate trial --step 2', /reject the password of admin/)
-  await site.step('recover the directory, and the password', () => site.operate(block('rotation', 'name=rescue')))
+  await site.step('recover the directory, and the password', () => site.operate(block('rotation', 'user=rescue')))
   const [first, second, third] = site.machines as [Machine, Machine, Machine]
   await site.step('trust a new CA, without kafka3', async () => {
     await third.run(`systemctl stop ${SERVICES}`)
