@@ -133,7 +133,8 @@ async function assertRefused(site: Site): Promise<void> {
   for (const directory of ['prod', 'old']) {
     const { cluster, listener } = JSON.parse(site.read(`${directory}/kafka1.host`))
     const logins = [`admin:${cluster.passwords.admin}`, `${cluster.brokerUser ?? 'broker'}:${cluster.passwords.broker}`]
-    await site.operate(`cat > identity.pem <<'END'\n${listener.identity}END`)
+    // The peer port accepts a certificate only from its own host.
+    await site.machines[0]!.write('/root/identity.pem', listener.identity)
     const attempts = ['kafka1', 'kafka2', 'kafka3'].flatMap((host) => [
       ...logins.map((login) => {
         const [user, password] = login.split(':')
@@ -141,7 +142,7 @@ async function assertRefused(site: Site): Promise<void> {
         return `kcat -L -m 3 -b ${host}:9093 -X security.protocol=SASL_SSL -X ssl.ca.location=prod/ca.pem ${sasl}`
       }),
       ...(site.options.store === 'etcd' ? [2379, 2380] : []).map(
-        (port) => `curl -fsS --cacert prod/ca.pem --cert identity.pem https://${host}:${port}/version`,
+        (port) => `ssh kafka1 curl -fsS --cacert /etc/ottla/ca.pem --cert identity.pem https://${host}:${port}/version`,
       ),
     ])
     const password = cluster.postgres?.files['password-file'].trim()
