@@ -43,7 +43,10 @@ export async function rotatedCluster(site: Site): Promise<void> {
 export async function recoveredCluster(site: Site): Promise<void> {
   await setUpWithLastRelease(site)
   await site.operate('cp -a prod old; echo forgotten | ottla user set admin; rm -r prod')
-  await site.onAll((machine) => machine.run('apt-get install --yes --allow-downgrades ./ottla_*.deb'))
+  for (const machine of site.machines) {
+    await machine.run('systemctl stop ottla && apt-get install --yes ./ottla_*.deb && systemctl start ottla')
+    await site.untilInSync()
+  }
   await site.operate(block('rotation', 'setup export'))
   await site.operate('cp -a prod trial; ottla setup rotate trial --step 1')
   await refused(site, 'ottla setup rotate trial --step 2', /reject the password of admin/)
