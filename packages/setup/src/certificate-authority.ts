@@ -1,9 +1,9 @@
 /** The CA that `ottla setup create` runs. */
-import { createPrivateKey } from 'node:crypto'
+import { createPrivateKey, type X509Certificate } from 'node:crypto'
 import { DAY_MS } from '@ottla/base/time'
 import type { TlsIdentity } from '@ottla/base/tls'
 import * as x509 from '@ottla/base/tls/certificate-writer'
-import { allOf } from './certificates.ts'
+import { allOf, expiryOf } from './certificates.ts'
 
 const AUTHORITY_DAYS = 3650
 const HOST_DAYS = 365
@@ -28,11 +28,9 @@ export function issue(
   issuer: TlsIdentity,
   { host, names = [host], nowMs }: { host: string; names?: readonly string[]; nowMs: number },
 ): string {
-  const signingKey = createPrivateKey(issuer.key)
-  const own = allOf(issuer.chain).find((one) => one.checkPrivateKey(signingKey))
   const { key, chain } = x509.newIdentity({
     subject: { CN: host.slice(0, COMMON_NAME_LENGTH_MAX) },
-    issuer: { ...issuer, chain: own?.toString() ?? issuer.chain },
+    issuer: { ...issuer, chain: `${certificateOf(issuer)}` },
     ...validity(nowMs, HOST_DAYS),
     extensions: (keyIds) => [
       x509.basicConstraints(false),
@@ -44,6 +42,19 @@ export function issue(
     ],
   })
   return key + chain
+}
+
+/** Returns why the CA cannot issue a certificate, as the end of a sentence about its key, or null. */
+export function authorityProblem(authority: TlsIdentity | null, nowMs: number): string | null {
+  if (authority === null) return 'does not exist'
+  const own = certificateOf(authority)
+  if (own === undefined) return "does not match the CA's certificate"
+  return +own.validToDate < nowMs ? `is of a CA that has expired on ${expiryOf(`${own}`)}` : null
+}
+
+function certificateOf({ key, chain }: TlsIdentity): X509Certificate | undefined {
+  const signingKey = createPrivateKey(key)
+  return allOf(chain).find((one) => one.checkPrivateKey(signingKey))
 }
 
 function validity(nowMs: number, days: number): { fromMs: number; untilMs: number } {

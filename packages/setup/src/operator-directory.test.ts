@@ -114,8 +114,10 @@ test('each renewal keeps the earlier files, the passwords and the CA', async () 
 test('a renewal needs the CA that the cluster has', async () => {
   const site = await siteWith([])
   await refuses(site, () => site.prod.renew(COMPANY), 'invalid', /come from its ca.key/)
+  site.nowMs += 3651 * 86_400_000
+  await refuses(site, () => site.prod.renew({}), 'invalid', /ca.key is of a CA that has expired on 2/)
   site.operator.files.set('/prod/ca.key', newAuthority('Other', site.nowMs).key)
-  await refuses(site, () => site.prod.renew({}), 'invalid', /kafka1 is not from the root CA/)
+  await refuses(site, () => site.prod.renew({}), 'invalid', /ca.key does not match the CA's certificate/)
 })
 
 test("a company's certificates serve the listener, and none of its other keys is copied", async () => {

@@ -8,7 +8,7 @@ import { isAddress, propertiesText } from '@ottla/base'
 import type { TlsIdentity } from '@ottla/base/tls'
 import { isSecret } from '@ottla/config'
 import { javaSettings } from '@ottla/insight/client-settings'
-import { issue, newAuthority } from './certificate-authority.ts'
+import { authorityProblem, issue, newAuthority } from './certificate-authority.ts'
 import { caProblem, certificateProblem, certificatesIn } from './certificates.ts'
 import { type Changes, withChanges } from './cluster-changes.ts'
 import {
@@ -197,18 +197,17 @@ export class OperatorDirectory {
       const key = createPrivateKey(identity).export({ type: 'pkcs8', format: 'pem' })
       return { ca, identity: `${key}${certificatesIn(identity)}` }
     }
-    const issued = async (earlier: Certificates | null | undefined): Promise<Certificates> => {
+    const issued = (earlier: Certificates | null | undefined): Certificates => {
       if (earlier && `${certificateNamesOf(kept!.host)}` === `${names}`) return earlier
       const keyPath = join(this.#path, `${authorityNameOf(cluster)}.key`)
-      if (authority === null)
-        throw new SetupError(
-          `${keyPath} does not exist. To make a new CA, see docs/operate/rotation.md`,
-          'missing-file',
-        )
-      const subject = { host: host.name, names, nowMs: this.#machine.clock.wallMs() }
-      return await checked(certificatesIn(authority.chain), issue(authority, subject))
+      const nowMs = this.#machine.clock.wallMs()
+      const problem = authorityProblem(authority, nowMs)
+      const code = authority === null ? 'missing-file' : 'invalid'
+      if (problem !== null)
+        throw new SetupError(`${keyPath} ${problem}. To make a new CA, see docs/operate/rotation.md`, code)
+      return { ca: certificatesIn(authority!.chain), identity: issue(authority!, { host: host.name, names, nowMs }) }
     }
-    if (!cluster.hasCompanyCa) return { cluster, host, listener: await issued(kept?.listener), etcd: null }
+    if (!cluster.hasCompanyCa) return { cluster, host, listener: issued(kept?.listener), etcd: null }
     const listener =
       certificates === undefined ? kept?.listener : await checked(ca, this.#identityIn(certificates, host))
     if (listener === undefined) throw new SetupError(NEEDS_CERTIFICATES)
@@ -216,7 +215,7 @@ export class OperatorDirectory {
       throw new SetupError(
         `The certificate of ${host.name} lacks ${host.outside.name}. Pass one that has it with --certificates`,
       )
-    return { cluster, host, listener, etcd: cluster.postgres === null ? await issued(kept?.etcd) : null }
+    return { cluster, host, listener, etcd: cluster.postgres === null ? issued(kept?.etcd) : null }
   }
 
   #openToIssue({ certificates }: ClusterOptions): Contents {

@@ -82,8 +82,6 @@ No host has the key of the CA, so make a new CA: ottla setup rotate /new --step 
 test('a renewal says if the CA ends before its certificates', async () => {
   const site = new FakeSite()
   site.nowMs -= 3500 * DAY_MS
-  // OpenSSL uses the real clock.
-  Object.assign(site.operator, { handshake: async () => {} })
   assert.doesNotMatch((await setupOn(site.operator, 'create /prod --hosts a,b,c')).text, /Warning/)
   site.nowMs += 3500 * DAY_MS
   const { text } = await setupOn(site.operator, 'create /prod --renew')
