@@ -34,7 +34,7 @@ export async function rotate(context: CommandContext, path: string, options: Rot
   await print(context, progressText(progress, { path, without }))
 }
 
-export function progressText(
+function progressText(
   progress: setup.Progress | null,
   { path, without }: { path: string; without: readonly string[] },
 ): string {
@@ -89,7 +89,10 @@ function linesOf({ step, changesClientCa, hasOldDatabaseLogin, cluster }: setup.
   }
 }
 
-function connectWith({ openClient, signal }: CommandContext): setup.RotationPorts['connect'] {
+export function connectWith({
+  openClient,
+  signal,
+}: Pick<CommandContext, 'openClient' | 'signal'>): setup.RotationPorts['connect'] {
   return async (bootstrap, { login, tls }) => {
     const opening = openClient(bootstrap, { sasl: login, tls, waitForBrokersMs: 0 })
     const client = await opening.catch((error) => (error instanceof AuthenticationError ? null : Promise.reject(error)))
