@@ -81,7 +81,10 @@ async function importEdits(site: Site): Promise<void> {
   await site.operate('echo third > admin.txt; ottla user set admin < admin.txt')
   await slip(site, machine, { told: /as the user admin/ })
   await site.operate('ottla setup update prod --admin-password-file admin.txt')
-  assert.match(await site.operate(installOn('kafka4', { options: '--dry-run' })), /^(?!.*Warning).*Would start/s)
+  assert.match(
+    await site.operate(installOn('kafka4', { options: '--dry-run 2>&1' })),
+    /^(?!.*running brokers).*Would start/s,
+  )
   await site.operate('ottla setup update prod --remove-hosts kafka4')
   await machine[Symbol.asyncDispose]()
   assert.doesNotMatch(await site.operate(block('production', 'for host in')), /restart|Kept/)
