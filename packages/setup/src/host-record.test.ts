@@ -2,13 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
 import { issue, newAuthority } from './certificate-authority.ts'
-import { pendingRestarts, RECORD } from './host-record.ts'
+import { RECORD } from './host-record.ts'
 import { BROKER_SETTINGS } from './system-files.ts'
 import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
 import { asOfFirstRelease } from './testing/first-release.ts'
 
 const CA = '/etc/ottla/ca.pem'
 const IDENTITY = '/etc/ottla/broker.pem'
+/** The CA changes in one step, so the host loses the other members of etcd. */
+const AT_ONCE = { allowsDegraded: true }
 const partitions = (count: number) => ({ set: [['num.partitions', `${count}`]] }) as const
 
 /** Gives the directory another CA, and the hosts its certificates. */
@@ -72,20 +74,16 @@ test('the files of 1.1.0 install and renew a cluster, and an earlier one does no
   }
 })
 
-test("a new CA replaces the set-up's own on any host, keeps the operator's, and needs a restart of etcd", async () => {
+test("a new CA replaces the set-up's own on any host, and keeps the operator's", async () => {
   for (const age of [(site: FakeSite) => site, asOfFirstRelease]) {
     const site = age(await siteWith(NAMES))
     const host = site.host('kafka2')
     const own = newAuthority('Clients', site.nowMs).chain
     host.files.set(CA, host.read(CA) + own)
     const ca = await replaceCa(site)
-    const { advice } = (await site.install('kafka2'))!
+    await site.install('kafka2', AT_ONCE)
     assert.deepEqual([host.read(CA), host.read('/etc/etcd/ca.pem')], [own + ca, ca])
     assert.equal(host.read(IDENTITY), site.fileOf('kafka2').listener.identity)
-    assert.equal(
-      advice.some((line) => /restart etcd ottla/.test(line)),
-      (await pendingRestarts(host)).includes('etcd'),
-    )
   }
 })
 
@@ -95,9 +93,9 @@ test("a new CA is refused if the host would not trust the operator's own certifi
   const own = issue(site.prod.open().authority!, { host: 'kafka2', names: ['kafka2', 'public'], nowMs: site.nowMs })
   host.files.set(IDENTITY, own)
   await replaceCa(site)
-  await site.refuses(/your own .*broker\.pem is not from the root CA.*--force/)
+  await site.refuses(/your own .*broker\.pem is not from the root CA.*--force/, AT_ONCE)
   const copy = `${IDENTITY}.replaced-${site.nowMs}`
-  await site.install('kafka2', { isForced: true })
+  await site.install('kafka2', { ...AT_ONCE, isForced: true })
   assert.deepEqual([host.read(IDENTITY), host.read(copy)], [site.fileOf('kafka2').listener.identity, own])
   assert.deepEqual(host.permissions.get(copy), { mode: 0o600 })
 })
