@@ -254,6 +254,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'etcd/dead-member',
           'etcd/host',
           'etcd/recovery',
+          'etcd/unlike-brokers',
           'growth/growth',
           'secured/removed-user',
         ),
