@@ -2,6 +2,7 @@
  * Many Java producers that each await every send, as the processes of a web service do, on three brokers. The rows
  * `awaiting:` compare the products, and the rows `parts:` split the time of Ottla's sends into their steps.
  */
+import { reachReplicas } from '../loads/steady.ts'
 import { type Callers, connectCallers } from '../loads/waits.ts'
 import { CORES, GENERATOR, KAFKA, OTTLA, type Purpose, type Row, type Sample } from '../row.ts'
 import type { Field } from '../systems/field.ts'
@@ -19,7 +20,7 @@ interface Workload {
 const PRODUCERS = [16, 64]
 const PARTITIONS = 12
 const VALUE_BYTES = 1024
-/** In this time, each producer connects to every leader, and the followers of the new topic begin to fetch. */
+/** In this time, each producer connects to every leader. */
 const UNCOUNTED_MS = 500
 const ROUND_MS = 3000
 /** Three JVMs need minutes of this load until they have compiled it. */
@@ -87,6 +88,7 @@ async function connect(
 ): Promise<Callers> {
   const target = { bootstrap: broker.bootstrap, topic: bench.newName(), partitions: PARTITIONS }
   stack.use(await temporaryTopic(broker, target.topic, { partitions: PARTITIONS, durability }))
+  await reachReplicas(bench, target)
   const load = { ...target, client: 'Java', operation: 'send', count: 1, valueBytes: VALUE_BYTES, callers } as const
   const producers = stack.use(await connectCallers(bench, load))
   await producers.repeat(bench.count(UNCOUNTED_MS) / 1000)
