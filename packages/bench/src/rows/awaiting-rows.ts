@@ -50,7 +50,7 @@ function comparingRow({ bench, ottla, release, kafka, shared }: Field, workload:
   return {
     name: awaitingRowName(workload),
     warmUp: 'flat',
-    shown: ['operations/s', 'p99 ms'],
+    ...(workload.durability === 'default' ? { shown: ['operations/s', 'p99 ms'] } : {}),
     contenders: shared.contenders([ottla, release, kafka], round, { layout: 'three brokers' }),
   }
 }
