@@ -371,3 +371,23 @@ test('the brokers of a chart before 0.7.0 are upgraded only while they are stopp
   const stopped = { ...old, spec: { ...old.spec, replicas: 0 }, status: { replicas: 0 } }
   for (const set of [stopped, { ...current, status }]) await validateOver(set)
 })
+
+test('backups need a destination, delete only on request, and have their own identity', HELM, async () => {
+  assert.deepEqual(ofKind(await render({}), 'CronJob'), [])
+  const destination = 's3://backups/prod?region=r&kms-key=$(KEY)'
+  const podsWith = async (backup: object, files = EVERYTHING) => {
+    const objects = await render({ backup: { destination, ...backup } }, { files })
+    const templates = [ofKind(objects, 'CronJob')[0].spec.jobTemplate, ...ofKind(objects, 'Deployment')]
+    return podsOf(templates).map(({ spec }) => spec)
+  }
+  const commandOf = (pod: Rendered) => pod.containers[0].command.map((text: string) => expanded(text, { KEY: 'other' }))
+  const [plain, ...none] = await podsWith({}, [])
+  assert.deepEqual(commandOf(plain), ['ottla', 'backup', 'create', destination])
+  assert.deepEqual([plain.serviceAccountName, plain.volumes, none], [undefined, undefined, []])
+  const [job, monitor] = await podsWith({ keep: 1_000_000, extraArgs: ['--full'], serviceAccountName: 'own' })
+  assert.deepEqual(commandOf(job).slice(4), ['--keep', '1000000', '--full'])
+  assert.deepEqual(commandOf(monitor).slice(2, 6), ['monitor', destination, '--max-age', '26h'])
+  // Only the job gets the certificate of a super user.
+  assert.deepEqual([job.volumes.length, monitor.volumes], [2, undefined])
+  assert.deepEqual([job.serviceAccountName, monitor.serviceAccountName], ['own', 'own'])
+})

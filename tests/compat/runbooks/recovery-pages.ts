@@ -60,6 +60,7 @@ export async function backup(page: ManualPage): Promise<void> {
   await using _original = await startWithOrders(page, { data: 'original', timestampMs: Date.now() })
   await page.run('backup create')
   await page.run('backup verify')
+  await page.shell(page.take('sh', 'backup list /backup/prod --max-age'))
   page.substitute('--port 19092', '--port 0')
   await using served = new Child(page.commandLine(page.take('sh', 'backup serve')))
   page.substitute('127.0.0.1:19092', (await served.untilPrinted(/read-only at (\S+)\. /))[1]!)
