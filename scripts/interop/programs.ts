@@ -93,6 +93,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'console-records',
+    path: 'compat/console/many-records.ts',
+    summary: 'Downloads a million records and resends 10,000 dead letters in Chromium, and opens CSV in LibreOffice',
+    needs: ['chromium-headless-shell', 'kcat', 'libreoffice-calc-nogui'],
+    duration: '2 min',
+  },
+  {
     name: 'nextjs',
     path: 'compat/recipes/nextjs.ts',
     usage: '[dev | start] [--tools DIRECTORY] [--packed FILE]',

@@ -7,8 +7,6 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import type { RecordRow } from '@ottla/insight/views'
-// tidy-ignore layers: The page builds its downloads in the browser, so that code has no entry point.
-import { csvOf, jsonLine } from '../../packages/console/src/pages/record-export.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { type Encoded, FORMATS, generate } from '../support/generated-records.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
@@ -74,7 +72,8 @@ for (const [topic, encode] of Object.entries(FORMATS)) {
     const [decoded, raw] = [await gateway('decode=true'), await gateway('decode=false')]
     for (const [offset, texts] of visible.entries()) {
       const row: RecordRow = JSON.parse(await request(`/api/v1/topics/${topic}/records/0/${offset}`))
-      const downloads = [jsonLine(topic, row), csvOf([row], () => '')]
+      const download = `/api/v1/topics/${topic}/records/download?from=offset:${offset}&until=offset:${offset + 1}`
+      const downloads = [await request(download), await request(`${download}&format=csv`)]
       for (const shown of [JSON.stringify(row), ...downloads, decoded[offset]!, raw[offset]!]) {
         assert.doesNotMatch(revealed(shown), /SECRET/)
         for (const text of texts) assert.ok(shown.includes(text), `${text} is missing from ${shown}`)

@@ -178,6 +178,47 @@ export interface SearchCursor {
   readonly cursor: string
 }
 
+/** The response of `GET /topics/NAME/downloads/ID`. */
+export interface DownloadProgress {
+  /** `stopped` means that it was cancelled, or has lost its connection. Only `done` leaves a file. */
+  readonly state: 'running' | 'done' | 'stopped' | 'failed'
+  readonly message?: string
+  /** The fraction of the offsets that has been read, from 0 to 1. */
+  readonly share: number
+  readonly records: number
+  /** The number of matches that the file omits, because their transaction is aborted or open. */
+  readonly leftOut: number
+  /** The number of CSV cells that got an apostrophe, so that no spreadsheet evaluates them. */
+  readonly changedCells: number
+}
+
+/** The request body of `POST /topics/NAME/records/resend` and `POST /topics/NAME/records/resend-plan`. */
+export interface Resend {
+  /** The target topic. Default: each dead letter's original topic and partition. */
+  readonly to?: string
+  /** Whether to include the records that were already resent. */
+  readonly again?: boolean
+  /** The `cursor` of the previous step, or the `start` of a plan's first step. */
+  readonly cursor?: string
+}
+
+/** The counts cover this step alone. */
+export interface ResendStep {
+  readonly sent: number
+  readonly targets: readonly { readonly topic: string; readonly records: number }[]
+  /** The groups whose dead letters these are. */
+  readonly groups: readonly string[]
+  /** With `again`, `sent` includes these. */
+  readonly alreadySent: number
+  /** The matches that are no dead letters, if there is no target topic. */
+  readonly withoutOrigin: number
+  /** The matches of aborted and open transactions, and masked ones that would reach another topic. */
+  readonly leftOut: number
+  /** The cursors before and after this step. Null if nothing is left. */
+  readonly start: string | null
+  readonly cursor: string | null
+}
+
 /** The request body of `POST /topics/NAME/records`. The response is a `RecordPlace`. */
 export interface NewRecord {
   readonly partition?: number
@@ -191,6 +232,11 @@ export interface NewRecord {
   readonly valueSchema?: SchemaChoice
   /** Whether the JSON is that of Protobuf's libraries, in which bytes are base64 and not text. */
   readonly protobufJson?: boolean
+  /**
+   * The dead letter that this record corrects. It then counts as resent, and needs the permissions of a resend. If it
+   * was already resent, the request is rejected with 409.
+   */
+  readonly replaces?: { readonly topic: string; readonly partition: number; readonly offset: number }
 }
 
 /** The schema of a new key or value. At most one of `version`, `id` and `guid` may be set. */

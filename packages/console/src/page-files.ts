@@ -36,7 +36,6 @@ const PACKAGES: Readonly<Record<string, string>> = {
   'preact/hooks': 'hooks.mjs',
   '@ottla/base/json-reader': 'json-reader.ts',
   '@ottla/insight/client-settings': 'client-settings.ts',
-  '@ottla/insight/csv-cell': 'csv-cell.ts',
   '@ottla/insight/event-text': 'event-text.ts',
   '@ottla/insight/json-text': 'json-text.ts',
 }

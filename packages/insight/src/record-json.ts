@@ -5,6 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { isObject } from '@ottla/base'
 import { parseIsoTime } from '@ottla/base/time'
+import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
 
 /** Thrown if an input line is malformed. */
@@ -22,6 +23,18 @@ export class InputError extends Error {
 export function jsonBytes(bytes: Buffer | null): string | null | { base64: string } {
   if (bytes === null) return null
   return isUtf8(bytes) ? bytes.toString('utf8') : { base64: bytes.toString('base64') }
+}
+
+/** Formats a record as a line of `consume --json`. */
+export function recordLine(record: ConsumerRecord & { readonly transaction?: string | undefined }): string {
+  const { topic, partition, offset, timestampMs: timestamp, transaction } = record
+  const [key, value, headers] = [jsonBytes(record.key), jsonBytes(record.value), jsonHeaders(record)]
+  // JSON omits members that are `undefined`.
+  return `${JSON.stringify({ topic, partition, offset, timestamp, key, value, headers, transaction })}\n`
+}
+
+export function jsonHeaders({ headers }: Pick<ConsumerRecord, 'headers'>) {
+  return headers.map(({ key, value }) => ({ key, value: jsonBytes(value) }))
 }
 
 /** The fields that `consume --json` writes. `topic` and `offset` only identify the source of a record. */

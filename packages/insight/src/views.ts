@@ -199,8 +199,10 @@ export interface StoredPart {
  * Closing the connection cancels the search.
  *
  * - `from`: `newest` (default), `oldest`, `time:MS`, `offset:N`
+ * - `until`: `time:MS` or `offset:N`; only records before it match
  * - `partition`: a number, may be repeated; all if absent
- * - `search`: text to find in the key, the value or a header; `key`, `value`, `header`: text to find in that part only
+ * - `search`: text to find in the key, the value or a header; `key`, `value`, `header`: text to find in that part only;
+ *   each may be repeated
  * - `field`: PATH=VALUE, a field of a JSON value, such as `customer.id=17`, or a comparison such as `amount>=100`;
  *   may be repeated
  * - `exactKey`: the whole key. The partition that Java's partitioner chooses is read first. If the key is found there, the cursor of the
@@ -222,6 +224,8 @@ export interface RecordRow {
   readonly headers: readonly { readonly name: string; readonly value: Content }[]
   /** The number of omitted headers. Lists show at most 100 headers per record. Absent if none were omitted. */
   readonly moreHeaders?: number
+  /** For a dead letter: where its record came from, and the indexes of the headers that the record did not have. */
+  readonly origin?: { readonly topic: string; readonly partition: number; readonly addedHeaders: readonly number[] }
   /**
    * Absent for a committed or non-transactional record. `aborted`: its transaction was aborted; `open`: its transaction
    * was still open when the record was read. Consumers with read_committed do not receive such a record.

@@ -282,17 +282,15 @@ describe('the console', available, () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByRole('cell', { name: '=1+2', exact: true }).waitFor()
-    // A download contains only the rows that have arrived, so wait for 50 records and the header row.
-    await page.locator('[aria-rowcount="51"]').waitFor()
     const save = async (form: string): Promise<string> => {
       const download = page.waitForEvent('download')
       await page.locator('summary', { hasText: 'Download' }).click()
-      await page.getByRole('button', { name: form }).click()
+      await page.getByRole('button', { name: form, exact: true }).click()
       return await readFile(await (await download).path(), 'utf8')
     }
-    const lines = (await save('JSON lines')).trimEnd().split('\n')
-    assert.equal(lines.length, 50)
-    assert.equal(JSON.parse(lines.at(-1)!).value.includes(LARGEST), true)
+    const lines = (await save('JSON Lines')).trimEnd().split('\n')
+    assert.equal(lines.length, 204)
+    assert.equal(JSON.parse(lines[0]!).value.includes(LARGEST), true)
     assert.match(await save('CSV'), /,'=1\+2,null,/)
     await page.context().close()
   })
@@ -308,17 +306,15 @@ describe('the console', available, () => {
       await producer.send('mails.dead-letter', { key: 'k', value, timestampMs })
     const page = await console.open('/topics/mails.dead-letter')
     await page.getByRole('button', { name: 'Resend records' }).click()
-    let requests = 0
-    await page.route('**/topics/mails/records', async (route) => {
-      if (++requests === 2) await route.fulfill({ status: 503, json: { message: 'planted' } })
-      else await route.continue()
-    })
-    const send = page.getByRole('dialog').getByRole('button', { name: 'Send', exact: true })
-    await send.click()
-    await page.getByText('1 of 3 records were sent. planted').waitFor()
-    await send.click()
-    // The first record is not sent twice.
-    await page.getByText('2 records sent to mails').waitFor()
+    // The server sends the records, but its response is lost.
+    const lose = async (route: Route): Promise<void> => {
+      await route.fetch()
+      await route.fulfill({ status: 503, json: { message: 'planted' } })
+    }
+    await page.route(/records\/resend\?/, lose)
+    await page.getByRole('dialog').getByRole('button', { name: 'Send', exact: true }).click()
+    await page.getByText('planted').waitFor()
+    await page.getByText('Skipped because they were already resent: 3').waitFor()
     await open(page, '/topics/mails?from=oldest')
     await page.getByRole('cell', { name: HTML }).waitFor()
     const values = await page.locator('tbody td:last-child').allTextContents()
@@ -337,8 +333,6 @@ describe('the console', available, () => {
     await page.getByText('50 records. There may be more.').waitFor()
     await page.getByRole('button', { name: 'Resend records' }).click()
     const send = page.getByRole('dialog').getByRole('button', { name: 'Send', exact: true })
-    assert.equal(await send.isDisabled(), true)
-    await page.getByText('All search results').click()
     await send.click()
     await page.getByText('60 records sent to bills').waitFor()
     assert.deepEqual(
@@ -346,7 +340,7 @@ describe('the console', available, () => {
       Array.from({ length: 30 }, (_, i) => `${2 * i + 1}`),
     )
     await page.getByRole('button', { name: 'Resend records' }).click()
-    await page.getByText('Skip 60 records already resent').waitFor()
+    await page.getByText('Skipped because they were already resent: 60').waitFor()
     await page.context().close()
   })
 

@@ -21,6 +21,8 @@ const OF_THE_GROUP = {
   protocol: '--protocol',
   commitEvery: '--commit-every',
   // A filter would have to acknowledge jobs that no consumer has processed, or use up their deliveries.
+  since: '--since',
+  before: '--before',
   search: '--search',
   key: '--key',
   keyContains: '--key-contains',

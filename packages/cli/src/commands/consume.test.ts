@@ -17,3 +17,18 @@ test(
     assert.match(await ottla('consume a --share share --key k --count 1', { code: 2 }), /cannot be used with --share/)
   }),
 )
+
+test(
+  'repeated conditions all apply, and bounds of time hold for timestamps that are out of order',
+  onTwoBrokers(async (fixture) => {
+    const ottla = commandLine(fixture)
+    await fixture.fill('a')
+    await fixture.append('a', [9_000, 2_500])
+    const offsets = (options: string) => ottla(`consume a -p 0 -F %o ${options}`)
+    assert.equal(await offsets('--since @3000'), '234')
+    assert.equal(await offsets('--since @2000 --before @4000'), '125')
+    assert.equal(await offsets('--from 2 --since @2000'), '2345')
+    assert.equal(await offsets('--search y --search x'), '')
+    for (const wrong of ['--since 5', '--since @2 --before @1']) await ottla(`consume a ${wrong}`, { code: 2 })
+  }),
+)

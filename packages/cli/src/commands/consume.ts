@@ -50,11 +50,13 @@ export interface ConsumeOptions extends RegistryOptions {
   readonly group?: string
   readonly protocol?: 'auto' | 'classic' | 'consumer'
   readonly commitEvery?: number
-  readonly search?: string
-  readonly key?: string
-  readonly keyContains?: string
-  readonly valueContains?: string
-  readonly headerContains?: string
+  readonly since?: string
+  readonly before?: string
+  readonly search?: readonly string[]
+  readonly key?: readonly string[]
+  readonly keyContains?: readonly string[]
+  readonly valueContains?: readonly string[]
+  readonly headerContains?: readonly string[]
   readonly field?: readonly string[]
 }
 
@@ -80,9 +82,11 @@ async function readPartitions(
   if (options.protocol !== undefined || options.commitEvery !== undefined)
     throw new UsageError('--protocol and --commit-every need --group')
   const nowMs = context.clock.wallMs()
-  const from = parsePosition(options.from, nowMs)
+  const filter = await filterOf(options, nowMs)
+  // No earlier record can match --since.
+  const isOpen = options.from === 'beginning' && options.until === undefined
+  const from = parsePosition((isOpen ? options.since : undefined) ?? options.from, nowMs)
   const until = options.follow === true ? null : parsePosition(options.until ?? 'end', nowMs)
-  const filter = await filterOf(options)
   const partitions = options.partitions === undefined ? null : parsePartitions(options.partitions)
   await using client = await context.openClient(options.bootstrap)
   await untilInterrupted(context, async () => {
@@ -164,7 +168,7 @@ async function readAsMember(
     throw new UsageError('--partitions cannot be used with --group, because the group assigns the partitions')
   const nowMs = context.clock.wallMs()
   const until = options.until === undefined ? null : parsePosition(options.until, nowMs)
-  const filter = await filterOf(options)
+  const filter = await filterOf(options, nowMs)
   const { kind: from } = parsePosition(options.from, nowMs)
   if (from !== 'beginning' && from !== 'end')
     throw new UsageError(
@@ -232,16 +236,29 @@ export async function decoderOf(context: CommandContext, options: ConsumeOptions
 type Filter = (record: PrintableRecord) => boolean
 
 /** Returns null without a filter option, and then does not load the code of the filters. */
-async function filterOf(options: ConsumeOptions): Promise<Filter | null> {
+async function filterOf(options: ConsumeOptions, nowMs: number): Promise<Filter | null> {
   const { search, key: exactKey, keyContains: key, valueContains: value, headerContains: header, field } = options
-  if ((search ?? exactKey ?? key ?? value ?? header ?? field) === undefined) return null
+  const [sinceMs, beforeMs] = (['since', 'before'] as const).map((name) => timeOption(name, { options, nowMs }))
+  const conditions = { search, exactKey, key, value, header, fields: field, sinceMs, beforeMs }
+  if (Object.values(conditions).every((one) => one === undefined)) return null
   const { filtered, RecordFilter } = await import('@ottla/insight/records')
   try {
-    const filter = new RecordFilter({ search, exactKey, key, value, header, fields: field ?? [] })
-    return (record) => filter.matches(filtered(record))
+    const filter = new RecordFilter(conditions)
+    return (record) => filter.matchesTime(record.timestampMs) && filter.matches(filtered(record))
   } catch (error) {
     throw error instanceof RangeError ? new UsageError(error.message) : error
   }
+}
+
+function timeOption(
+  name: 'since' | 'before',
+  { options, nowMs }: { readonly options: ConsumeOptions; readonly nowMs: number },
+): number | undefined {
+  const text = options[name]
+  if (text === undefined) return undefined
+  const position = parsePosition(text, nowMs)
+  if (position.kind === 'time') return position.timeMs
+  throw new UsageError(`--${name} takes an ISO time, @milliseconds, or a time ago such as -1h, not "${text}"`)
 }
 
 interface WriteOptions {

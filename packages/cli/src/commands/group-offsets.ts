@@ -1,8 +1,9 @@
 /** Implements `ottla group export-offsets` and `delete-offsets`. reset-offsets.ts implements `reset-offsets`. */
 import { deleteGroupOffsets } from '@ottla/client/admin'
+import { committedOffsets } from '@ottla/insight/offsets'
 import { offsetsFile, offsetsFileWithTimes } from '../arguments/offsets-file.ts'
 import { parseTopicPartitions, partitionsOf } from '../arguments/topic-partitions.ts'
-import { committedOffsets, describeGroup } from '../cluster/coordinators.ts'
+import { describeGroup } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import { warnOfHiddenTopics, warnOfUndeletable } from '../output/omissions.ts'

@@ -1,21 +1,23 @@
 /**
- * Implements `ottla group replay-dead-letters`. One transaction sends the records and commits the position in the
- * dead-letter topic, so an interrupted or repeated command continues after the last replayed record. Nothing is
- * deleted without `--delete-replayed`, because the topic may be an archive.
- *
- * Most groups also read aborted transactions. So a record that its topic may reject gets a transaction of its own, and
- * repeats no others.
+ * Implements `ottla group replay-dead-letters`. It shares its progress with the console's resend. Nothing is deleted
+ * without `--delete-replayed`, because the topic may be an archive.
  */
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
 import { AssignedConsumer, type ConsumerRecord, type OriginalRecord, originalOf } from '@ottla/client/consumer'
-import { Producer, sizeOf } from '@ottla/client/producer'
-import { checkDeletion, errorsOf, executeRecordDeletion } from '@ottla/insight/changes'
-import { committedOffsets } from '../cluster/coordinators.ts'
+import {
+  checkDeletion,
+  errorsOf,
+  executeRecordDeletion,
+  type Progress,
+  RejectedRecordError,
+  Replay,
+  replayIdOf,
+} from '@ottla/insight/changes'
+import { ProtocolError } from '@ottla/protocol'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output/output.ts'
-import { commitOf, outlastsOffsets, type Progress, progressOf, replayedPrefix } from './replay-progress.ts'
 
 type Options = BrokerOptions & {
   readonly topic: string
@@ -25,30 +27,32 @@ type Options = BrokerOptions & {
   readonly json?: boolean
 }
 
-/** The limits of one transaction. */
-const LETTERS_MAX = 1_000
-const BYTES_MAX = 8 * 1024 * 1024
-/** Whether a larger record fits its topic may depend on how well it is compressed. */
-const SMALL_RECORD_BYTES_MAX = 64 * 1024
-/** High enough that only the topics' own size limits apply. */
-const RECORD_BYTES_MAX = 100 * 1024 * 1024
-
 export async function replayDeadLetters(context: CommandContext, group: string, options: Options): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const warn = (text: string): void => context.streams.writeError(`Warning: ${text}\n`)
   const settings = { ...options, group, signal: context.signal, nowMs: context.clock.wallMs(), warn }
-  await using replay = new Replay(client, settings)
-  await replay.run()
+  const { topic, signal } = settings
+  const { error, topicId, ...described } = (await describeTopics(client, [topic], { signal }))[0]!
+  if (error !== null) throw error
+  const partitions = described.partitions.map(({ partition }) => partition)
+  const dryRun = options.dryRun === true
+  await using replay = await Replay.open(client, { id: replayIdOf(group), topic, partitions, dryRun, signal })
+  const command = new ReplayCommand(client, { ...settings, replay })
+  await command.run(partitions)
   try {
-    if (options.deleteReplayed === true) await replay.deleteReplayed()
+    if (options.deleteReplayed === true) await command.deleteReplayed(topicId)
   } finally {
-    await show(context, replay, settings)
+    await show(context, command, settings)
   }
 }
 
-async function show(context: CommandContext, replay: Replay, { group, ...options }: ReplayOptions): Promise<void> {
-  const { replayed, skipped, deleted } = replay
-  const partitions = [...replay.targets.values()].sort(
+async function show(
+  context: CommandContext,
+  command: ReplayCommand,
+  { group, ...options }: Options & { readonly group: string },
+): Promise<void> {
+  const { replayed, skipped, deleted } = command
+  const partitions = [...command.targets.values()].sort(
     (a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition,
   )
   if (options.json === true) return await print(context, json({ replayed, skipped, deleted, partitions }))
@@ -67,72 +71,53 @@ async function show(context: CommandContext, replay: Replay, { group, ...options
 
 type ReplayOptions = Options & {
   readonly group: string
+  readonly replay: Replay
   readonly signal: AbortSignal
   readonly nowMs: number
   readonly warn: (text: string) => void
 }
 
-class Replay {
+class ReplayCommand {
   replayed = 0
   skipped = 0
   deleted: number | undefined
   readonly targets = new Map<string, { readonly topic: string; readonly partition: number; count: number }>()
-  /** The size up to which each topic is known to accept records. */
-  readonly #acceptedBytes = new Map<string, number>()
-  /** By partition. It omits a progress that has no records before it. */
-  readonly #progress = new Map<number, Progress>()
-  #topicId: string | undefined
+  /** A progress beyond the end, as after a truncation, says nothing about the records that are there now. */
+  readonly #beyondEnd = new Set<number>()
   readonly #client: Client
   readonly #options: ReplayOptions
-  /** The group whose offsets record the progress. Also the transactional id. */
-  readonly #id: string
-  /** Null in a dry run. */
-  readonly #producer: Producer | null
 
   constructor(client: Client, options: ReplayOptions) {
     this.#client = client
     this.#options = options
-    this.#id = `${options.group}.replay-dead-letters`
-    const settings = { transactionalId: this.#id, autoCreateTopics: false, recordBytesMax: RECORD_BYTES_MAX }
-    this.#producer = options.dryRun === true ? null : new Producer(client, { ...settings, compression: 'gzip' })
   }
 
-  async run(): Promise<void> {
-    const { topic, signal } = this.#options
-    const { error, partitions, topicId } = (await describeTopics(this.#client, [topic], { signal }))[0]!
-    if (error !== null) throw error
-    this.#topicId = topicId
-    // The transaction fences an earlier command, which could otherwise commit after the offsets were read.
-    const readProgress = () => committedOffsets(this.#client, this.#id, signal)
-    const commits = await (this.#producer?.transaction(readProgress) ?? readProgress())
-    const offsetsAt = (at: 'beginning' | 'end') =>
-      listOffsets(
-        this.#client,
-        partitions.map(({ partition }) => ({ topic, partition, at })),
-        { isolation: 'read_committed', signal },
-      )
+  async run(partitions: readonly number[]): Promise<void> {
+    const { topic, replay, count, signal } = this.#options
     // The ends are fixed first, because a replayed record may become a dead letter again at once.
-    const [beginnings, ends] = await Promise.all([offsetsAt('beginning'), offsetsAt('end')])
-    const ranges = []
-    for (const [index, { partition }] of partitions.entries()) {
-      const commit = commits.find((row) => row.topic === topic && row.partition === partition)
-      const beginning = beginnings[index]!.offset
-      const range = { topic, partition, from: Math.max(commit?.offset ?? 0, beginning), until: ends[index]!.offset }
-      // A progress beyond the end, as after a truncation, says nothing about the records that are there now.
-      if (range.from > beginning && range.from <= range.until) this.#progress.set(partition, progressOf(commit!))
-      if (range.from < range.until) ranges.push(range)
+    const queries = partitions.map((partition) => ({ topic, partition, at: 'end' as const }))
+    const ends = await listOffsets(this.#client, queries, { isolation: 'read_committed', signal })
+    const ranges = ends.map(({ partition, offset: until }) => {
+      return { topic, partition, from: replay.progressIn(partition).offset, until }
+    })
+    for (const { partition, from, until } of ranges) {
+      if (from > until) this.#beyondEnd.add(partition)
+      // Each offset expires by its own age, so a run also renews those of partitions without new dead letters.
+      else if (replay.progress.has(partition)) replay.pass({ partition, start: from, end: from })
     }
-    // Each offset expires by its own age, so a run also renews those of partitions without new dead letters.
-    if (this.#progress.size > 0) await this.#commit([], [...this.#progress.values()])
-    for (const range of ranges) if (this.replayed !== this.#options.count) await this.#replayRange(range)
+    await replay.commit()
+    for (const range of ranges) {
+      if (range.from < range.until && this.replayed !== count) await this.#replayRange(range)
+    }
   }
 
   /** Call this after `run`. It also deletes what earlier commands have replayed. */
-  async deleteReplayed(): Promise<void> {
-    const { topic, group, dryRun, signal, warn } = this.#options
+  async deleteReplayed(topicId: string | undefined): Promise<void> {
+    const { topic, group, replay, dryRun, signal, warn } = this.#options
     const deletions = []
-    for (const progress of this.#progress.values()) {
-      const { keepsSome, ...prefix } = await replayedPrefix(this.#client, progress, { group, signal })
+    for (const [partition, progress] of replay.progress) {
+      if (this.#beyondEnd.has(partition)) continue
+      const { keepsSome, ...prefix } = await this.#replayedPrefix(partition, progress)
       if (prefix.count > 0) deletions.push(prefix)
       if (!keepsSome) continue
       warn(
@@ -146,108 +131,88 @@ class Replay {
       if (refusal !== null) throw refusal
       for (const caution of cautions) warn(caution)
     }
-    const plan = { topic, topicId: this.#topicId, deletions }
+    const plan = { topic, topicId, deletions }
     const result =
       dryRun === true ? { done: deletions, failed: [] } : await executeRecordDeletion(this.#client, plan, { signal })
     this.deleted = result.done.reduce((sum, { count }) => sum + count, 0)
     throwFirst(errorsOf(result))
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#producer?.close()
-  }
-
   async #replayRange(range: { topic: string; partition: number; from: number; until: number }): Promise<void> {
-    const { group, count, signal } = this.#options
-    await using reader = await AssignedConsumer.open(
-      this.#client,
-      { assignments: [range], isolation: 'read_committed' },
-      { signal },
-    )
-    const earlier = this.#progress.get(range.partition)
-    const progress = earlier ?? { topic: range.topic, partition: range.partition, since: range.from }
+    const { group, replay, count, signal } = this.#options
+    const reading = { assignments: [range], isolation: 'read_committed' } as const
+    await using reader = await AssignedConsumer.open(this.#client, reading, { signal })
+    const { partition } = range
     const replayedBefore = this.replayed
-    const pending: OriginalRecord[] = []
-    let bytes = 0
-    let offset = range.from
-    let storedOffset = offset
-    const flush = async (): Promise<void> => {
-      const originals = pending.splice(0)
-      bytes = 0
-      if (offset === storedOffset || (originals.length === 0 && this.replayed === 0)) return
-      storedOffset = offset
-      await this.#commit(originals, [{ ...progress, offset }])
-    }
+    let start = range.from
+    let end = start
     for await (const letter of reader.records({ signal })) {
       const original = originalOf(letter)
+      end = letter.offset + 1
       if (original?.group !== group) this.skipped++
-      else {
-        if (earlier === undefined && this.replayed === replayedBefore) await this.#warnIfOld(letter)
-        const size = sizeOf(original.record)
-        const target = this.targets.get(keyOf(original))
-        const isAlone = target === undefined || size > this.#acceptedBytes.get(original.topic)!
-        if (isAlone) await flush()
-        pending.push(original)
-        bytes += size
-        offset = letter.offset + 1
-        if (isAlone)
-          await this.#addTarget(original)
-            .then(flush)
-            .catch((error: Error) => this.#failAt(letter, error))
-        this.targets.get(keyOf(original))!.count++
-        this.replayed++
+      else if (!replay.has(letter)) {
+        if (this.replayed === replayedBefore) await this.#warnIfOld(letter)
+        await replay.send({ partition, start, end }, original).catch((error: Error) => this.#fail(error))
+        this.#count(original)
+        start = end
+        if (this.replayed === count) break
       }
-      offset = letter.offset + 1
-      if (this.replayed === count) break
-      if (pending.length >= LETTERS_MAX || bytes >= BYTES_MAX) await flush()
     }
-    await flush()
+    // A command for a mistyped group leaves no progress behind.
+    if (start < end && (this.replayed > 0 || replay.progress.has(partition))) replay.pass({ partition, start, end })
+    await replay.commit()
   }
 
-  async #commit(originals: readonly OriginalRecord[], positions: readonly Progress[]): Promise<void> {
-    await this.#producer?.transaction(async (transaction) => {
-      for (const { topic, record } of originals) void transaction.send(topic, record)
-      await transaction.sendOffsets({ group: this.#id, offsets: positions.map(commitOf) })
-    })
-    for (const progress of positions) this.#progress.set(progress.partition, progress)
+  #count({ topic, record: { partition } }: OriginalRecord): void {
+    const key = `${topic} ${partition}`
+    this.targets.set(key, { topic, partition, count: (this.targets.get(key)?.count ?? 0) + 1 })
+    this.replayed++
   }
 
-  /** Takes the first dead letter of a partition without progress. A first replay looks like one after the expiry. */
-  async #warnIfOld({ topic, partition, offset, timestampMs }: ConsumerRecord): Promise<void> {
-    const { nowMs, signal, warn } = this.#options
-    if (!(await outlastsOffsets(this.#client, nowMs - timestampMs, signal))) return
+  /** Takes the first dead letter of a partition. A first replay looks like one after the expiry. */
+  async #warnIfOld(letter: ConsumerRecord): Promise<void> {
+    const { replay, nowMs, warn } = this.#options
+    if (!(await replay.mayRepeat(letter, nowMs))) return
     warn(
-      `the dead letter at offset ${offset} of "${topic}-${partition}" is older than offsets.retention.minutes. ` +
+      `the dead letter at offset ${letter.offset} of "${letter.topic}-${letter.partition}" is older than offsets.retention.minutes. ` +
         'If an earlier replay has sent it, that progress has expired, and this replay repeats its records. ' +
         'Pass --delete-replayed to prevent further repeats',
     )
   }
 
-  async #addTarget(original: OriginalRecord): Promise<void> {
-    const { topic, record } = original
-    const { partition } = record
-    this.#acceptedBytes.set(
-      topic,
-      Math.min(SMALL_RECORD_BYTES_MAX, Math.max(sizeOf(record), this.#acceptedBytes.get(topic) ?? 0)),
-    )
-    if (this.targets.has(keyOf(original))) return
-    const { error, partitions } = (await describeTopics(this.#client, [topic], { signal: this.#options.signal }))[0]!
-    if (error !== null && error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-    if (!partitions.some((one) => one.partition === partition))
-      throw new NotFoundError(`"${topic}-${partition}" does not exist`)
-    this.targets.set(keyOf(original), { topic, partition, count: 0 })
+  /**
+   * Finds the `count` replayed dead letters at the start of a partition, which end at the offset `before`. Only the
+   * start of a log can be deleted, so `keepsSome` is true if further ones follow a record that must stay.
+   */
+  async #replayedPrefix(partition: number, { since, offset }: Progress) {
+    const { topic, group, signal } = this.#options
+    const assignments = [{ topic, partition, from: 'beginning', until: offset }] as const
+    const reading = { assignments, isolation: 'read_committed' } as const
+    await using reader = await AssignedConsumer.open(this.#client, reading, { signal })
+    let before = offset
+    let count = 0
+    for await (const record of reader.records({ signal })) {
+      const isOwn = originalOf(record)?.group === group
+      if (!isOwn || record.offset < since) before = Math.min(before, record.offset)
+      if (record.offset < before) count++
+      else if (isOwn) return { partition, before, count, keepsSome: true }
+    }
+    return { partition, before, count, keepsSome: false }
   }
 
-  #failAt({ topic, partition, offset }: ConsumerRecord, cause: Error): never {
-    this.#options.signal.throwIfAborted()
+  #fail(error: Error): never {
+    if (!(error instanceof RejectedRecordError)) throw error
+    const { topic, group, replay } = this.#options
+    const { partition, offset, cause } = error
+    // A reset would forget which later dead letters the console has resent.
+    const remedy =
+      replay.progressIn(partition).later.length > 0
+        ? 'edit and resend the dead letter in the console'
+        : `skip the dead letter with: ottla group reset-offsets ${replayIdOf(group)} --topic ${topic}:${partition} --to ${offset + 1} --execute`
     const message =
       `Cannot replay the dead letter at offset ${offset} of "${topic}-${partition}", after ${countOf(this.replayed, 'other')}: ` +
-      `${cause.message}. Correct that and run the command again, or skip the dead letter with: ` +
-      `ottla group reset-offsets ${this.#id} --topic ${topic}:${partition} --to ${offset + 1} --execute`
-    throw cause instanceof NotFoundError ? new NotFoundError(message) : new CommandError(message)
+      `${error.message}. Correct that and run the command again, or ${remedy}`
+    const isMissing = cause instanceof ProtocolError && cause.error === 'UNKNOWN_TOPIC_OR_PARTITION'
+    throw isMissing ? new NotFoundError(message) : new CommandError(message)
   }
-}
-
-function keyOf({ topic, record }: OriginalRecord): string {
-  return `${topic} ${record.partition}`
 }

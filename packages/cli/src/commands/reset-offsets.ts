@@ -14,10 +14,11 @@ import {
   planOffsetReset,
   type ResetTarget,
 } from '@ottla/insight/changes'
+import { committedOffsets } from '@ottla/insight/offsets'
 import { LIST_FILE_BYTES_MAX, parseDuration, parsePosition, UsageError } from '../arguments/arguments.ts'
 import { parseOffsetsFile } from '../arguments/offsets-file.ts'
 import { parseTopicPartitions, resolvePartitions, type TopicPartitions } from '../arguments/topic-partitions.ts'
-import { committedOffsets, describeGroup } from '../cluster/coordinators.ts'
+import { describeGroup } from '../cluster/coordinators.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { warnOfHiddenTopics } from '../output/omissions.ts'

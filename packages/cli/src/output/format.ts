@@ -4,7 +4,7 @@
  * written as {"base64": "…"}.
  */
 import { printable } from '@ottla/base'
-import { jsonBytes } from '@ottla/insight/record-json'
+import { jsonBytes, jsonHeaders, recordLine } from '@ottla/insight/record-json'
 import { parseEscapes, UsageError } from '../arguments/arguments.ts'
 import type { ByteSink } from './byte-sink.ts'
 
@@ -85,19 +85,14 @@ export function writeEscapedJson(record: PrintableRecord, sink: ByteSink): void 
 }
 
 function jsonText(record: PrintableRecord): string {
-  const headers = record.headers.map((header) => ({ key: header.key, value: jsonBytes(header.value) }))
-  const { topic, partition, offset, timestampMs: timestamp, transaction } = record
-  if (record.isJson !== undefined) {
-    const { isJson } = record
-    const [key, value] = (['key', 'value'] as const).map((part) =>
-      isJson[part] ? String(record[part]) : JSON.stringify(jsonBytes(record[part])),
-    )
-    const start = JSON.stringify({ topic, partition, offset, timestamp }).slice(0, -1)
-    return `${start},"key":${key},"value":${value},${JSON.stringify({ headers, transaction }).slice(1)}\n`
-  }
-  const [key, value] = [jsonBytes(record.key), jsonBytes(record.value)]
-  // JSON omits members that are `undefined`.
-  return `${JSON.stringify({ topic, partition, offset, timestamp, key, value, headers, transaction })}\n`
+  const { topic, partition, offset, timestampMs: timestamp, transaction, isJson } = record
+  if (isJson === undefined) return recordLine(record)
+  const [key, value] = (['key', 'value'] as const).map((part) =>
+    isJson[part] ? String(record[part]) : JSON.stringify(jsonBytes(record[part])),
+  )
+  const start = JSON.stringify({ topic, partition, offset, timestamp }).slice(0, -1)
+  const end = JSON.stringify({ headers: jsonHeaders(record), transaction }).slice(1)
+  return `${start},"key":${key},"value":${value},${end}\n`
 }
 
 function escaped(bytes: Buffer): Uint8Array {

@@ -412,11 +412,21 @@ function addConsume(program: Command, run: Runner): void {
       ).choices(['classic', 'consumer']),
     )
     .option('--commit-every <ms>', 'commit interval in ms (default: 5000)', wholeUpTo(COMMIT_INTERVAL_MS_MAX, 1))
-    .option('--search <text>', 'only records with this text in the key, the value or a header')
-    .option('--key <text>', 'only records with exactly this key')
-    .option('--key-contains <text>', 'only records with this text in the key')
-    .option('--value-contains <text>', 'only records with this text in the value')
-    .option('--header-contains <text>', "only records with this text in a header's name or value")
+    .option('--since <time>', 'only records with this timestamp or a later one, even if timestamps are out of order')
+    .option('--before <time>', 'only records with an earlier timestamp. Unlike --until, it reads on after a later one')
+    .option(
+      '--search <text>',
+      'only records with this text in the key, the value or a header; may be repeated',
+      collect,
+    )
+    .option('--key <text>', 'only records with exactly this key; repeat it for any of several keys', collect)
+    .option('--key-contains <text>', 'only records with this text in the key; may be repeated', collect)
+    .option('--value-contains <text>', 'only records with this text in the value; may be repeated', collect)
+    .option(
+      '--header-contains <text>',
+      "only records with this text in a header's name or value; may be repeated",
+      collect,
+    )
     .option(
       '--field <path=value>',
       "only records whose JSON value has this field, such as customer.id=17, 'amount>=100' or 'status!=NEW'; may be repeated. With a schema, add --decode",

@@ -49,6 +49,19 @@ export async function fetchApi(path: string, { method = 'GET', body, signal }: A
   })
 }
 
+/** Lets the browser save a response of the API as a file, without loading it into the page. */
+export function saveFromApi(path: string): void {
+  Object.assign(document.createElement('a'), {
+    href: new URL(`api/v1/${path}`, document.baseURI),
+    download: '',
+  }).click()
+}
+
+/** `crypto.randomUUID` is available only over TLS or on localhost. */
+export function randomId(): string {
+  return Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(16).padStart(8, '0')).join('')
+}
+
 /**
  * A younger page does not leave to sign in, so that a session that the API rejects cannot cause a quick loop of
  * redirects.

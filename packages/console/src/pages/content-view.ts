@@ -10,7 +10,7 @@ import type { Content } from '../api.ts'
 import { useConsole } from './console-context.ts'
 import { type FieldActions, JsonTree } from './json-tree.ts'
 import { Choice, Copy } from './parts.ts'
-import { bytesOfBase64, bytesOfHex, hexDump } from './record-export.ts'
+import { bytesOfBase64, bytesOfHex, hexDump } from './record-bytes.ts'
 
 type Form = 'tree' | 'text' | 'hex'
 

@@ -1,18 +1,15 @@
 /**
- * The toolbar above the records, with controls for start position, partition, search, live view and download. On a
- * phone it opens as a sheet.
+ * The toolbar above the records, with controls for the start, the end, the partition, the conditions, the live view and
+ * the download. On a phone, some of them open as a sheet.
  */
 import { h, type JSX } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import type { RecordRow } from '../api.ts'
-import { after, LAST_INPUT_TIME, nowMs, rememberedList, rememberList, timeOfInput } from './browser.ts'
+import { LAST_INPUT_TIME, nowMs, rememberedList, rememberList, timeOfInput } from './browser.ts'
 import { useConsole } from './console-context.ts'
-import { Icon, inputOf, Popup } from './parts.ts'
-import { csvOf, jsonLine } from './record-export.ts'
-import { PARTS, type Part, type RecordQuery } from './record-query.ts'
-import { wholeRecords } from './whole-records.ts'
+import { Icon, inputOf } from './parts.ts'
+import { DownloadMenu } from './record-download.ts'
+import { boundOf, type Condition, PARTS, type Part, type RecordQuery } from './record-query.ts'
 
-const SAVING_MS_MAX = 60_000
 /** The number of recent searches per topic that are offered as suggestions. */
 const SEARCHES_MAX = 8
 
@@ -20,36 +17,58 @@ export interface RecordBarProps {
   readonly topic: string
   /** The number of partitions; 0 while unknown. */
   readonly partitions: number
+  /** What the controls show. It has at least one condition, and its texts may not have been searched yet. */
   readonly query: RecordQuery
   readonly isLive: boolean
-  readonly rows: readonly RecordRow[]
+  readonly type: (conditions: readonly Condition[]) => void
   readonly show: (query: RecordQuery, isLive?: boolean) => void
+  readonly download: (format: 'jsonl' | 'csv') => void
 }
 
-export function RecordBar({ topic, partitions, query, isLive, rows, show }: RecordBarProps): JSX.Element {
+export function RecordBar({ topic, partitions, query, isLive, type, show, download }: RecordBarProps): JSX.Element {
   const { t } = useConsole()
-  const [text, setText] = useState(query.text)
-  const [part, setPart] = useState(query.part)
   const [isOpen, setOpen] = useState(false)
+  const { conditions } = query
   const recent = rememberedList(`searches.${topic}`, 'tab')
-  useLayoutEffect(() => {
-    setText(query.text)
-    setPart(query.part)
-  }, [query.text, query.part])
   const find = (event: Event): void => {
     event.preventDefault()
     setOpen(false)
-    const searches = [...new Set([text, ...recent])].slice(0, SEARCHES_MAX)
-    if (text !== '') rememberList(`searches.${topic}`, searches, 'tab')
-    show({ ...query, part, text })
+    const texts = conditions.map(({ text }) => text).filter((text) => text !== '')
+    if (texts.length > 0)
+      rememberList(`searches.${topic}`, [...new Set([...texts, ...recent])].slice(0, SEARCHES_MAX), 'tab')
+    show(query)
   }
+  const controlsOf = (index: number) =>
+    conditionControls(conditions[index]!, {
+      t,
+      number: index + 1,
+      type: (condition) => type(conditions.with(index, condition)),
+      show: (condition) => show({ ...query, conditions: conditions.with(index, condition) }),
+    })
+  const iconButton = (name: 'plus' | 'close', label: string, onClick: () => void) =>
+    h('button', { type: 'button', class: 'only-icon', title: label, onClick }, h(Icon, { name, label }))
+  const first = controlsOf(0)
+  const add = (): void => type([...conditions, { part: conditions.at(-1)!.part, text: '' }])
   return h(
     'form',
-    { class: 'bar record-bar', role: 'search', onSubmit: find },
+    { class: 'bar record-bar', role: 'search', noValidate: true, onSubmit: find },
     h(
       'div',
       { class: `filters${isOpen ? ' open' : ''}` },
-      h(Start, { query, show }),
+      h(Bound, {
+        label: t.startAt,
+        titles: t.starts,
+        value: query.from,
+        open: 'oldest',
+        change: (from) => show({ ...query, from }, isLive && from === 'newest'),
+      }),
+      h(Bound, {
+        label: t.endAt,
+        titles: t.untils,
+        value: query.until,
+        open: 'end',
+        change: (until) => show({ ...query, until }, isLive && until === 'end'),
+      }),
       h(
         'select',
         {
@@ -62,36 +81,8 @@ export function RecordBar({ topic, partitions, query, isLive, rows, show }: Reco
           h('option', { key: index, value: String(index) }, t.partitionNumber(index)),
         ),
       ),
-      h(
-        'select',
-        { 'aria-label': t.searchWhere, value: part, onChange: (event: Event) => setPart(inputOf(event) as Part) },
-        PARTS.map((one) => h('option', { key: one, value: one }, t.parts[one])),
-      ),
     ),
-    h(
-      'div',
-      { class: 'search' },
-      h(Icon, { name: 'search' }),
-      h('input', {
-        type: 'search',
-        value: text,
-        placeholder: t.partExamples[part],
-        'aria-label': t.searchRecords,
-        enterkeyhint: 'search',
-        list: 'searches',
-        ...(part === 'field' ? { pattern: '[^=]+=.*|[^<>]+[<>].+', title: t.fieldForm } : {}),
-        onInput: (event: Event) => setText(inputOf(event)),
-        // Clicking the input's clear button also resets the search.
-        onSearch: (event: Event) => {
-          if ((event.currentTarget as HTMLInputElement).value === '' && query.text !== '') show({ ...query, text: '' })
-        },
-      }),
-      h(
-        'datalist',
-        { id: 'searches' },
-        recent.map((one) => h('option', { key: one, value: one })),
-      ),
-    ),
+    h('div', { class: 'condition first' }, first.part, first.text, iconButton('plus', t.addCondition, add)),
     h(
       'button',
       { type: 'button', class: 'phone-only', 'aria-expanded': isOpen, onClick: () => setOpen(!isOpen) },
@@ -103,62 +94,129 @@ export function RecordBar({ topic, partitions, query, isLive, rows, show }: Reco
         type: 'button',
         class: 'toggle',
         'aria-pressed': isLive,
-        onClick: () => show({ ...query, from: 'newest' }, !isLive),
+        onClick: () => show({ ...query, from: 'newest', until: 'end' }, !isLive),
       },
       h('i', { class: 'dot', 'aria-hidden': true }),
       t.live,
     ),
-    h(Download, { topic, rows }),
+    h(DownloadMenu, { start: download }),
+    conditions.slice(1).map((_, before) => {
+      const { part, text } = controlsOf(before + 1)
+      const remove = (): void => show({ ...query, conditions: conditions.toSpliced(before + 1, 1) })
+      return h(
+        'div',
+        { key: before, class: 'condition' },
+        part,
+        text,
+        iconButton('close', t.removeCondition(before + 2), remove),
+      )
+    }),
+    h(
+      'datalist',
+      { id: 'searches' },
+      recent.map((one) => h('option', { key: one, value: one })),
+    ),
+    // Without this button, Enter submits only a form with a single input.
+    h('button', { type: 'submit', hidden: true }),
   )
 }
 
-type StartKind = 'newest' | 'oldest' | 'time' | 'offset'
+interface ConditionOptions {
+  readonly t: ReturnType<typeof useConsole>['t']
+  readonly number: number
+  readonly type: (condition: Condition) => void
+  readonly show: (condition: Condition) => void
+}
 
-function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Element {
+function conditionControls({ part, text }: Condition, { t, number, type, show }: ConditionOptions) {
+  return {
+    part: h(
+      'select',
+      {
+        'aria-label': number === 1 ? t.searchWhere : t.conditionPart(number),
+        value: part,
+        onChange: (event: Event) => (text === '' ? type : show)({ part: inputOf(event) as Part, text }),
+      },
+      PARTS.map((one) => h('option', { key: one, value: one }, t.parts[one])),
+    ),
+    text: h(
+      'div',
+      { class: 'search' },
+      h(Icon, { name: 'search' }),
+      h('input', {
+        type: 'search',
+        value: text,
+        placeholder: t.partExamples[part],
+        'aria-label': number === 1 ? t.searchRecords : t.conditionText(number),
+        enterkeyhint: 'search',
+        list: 'searches',
+        // An emptied input, as after its clear button, needs no Enter.
+        onInput: (event: Event) => (inputOf(event) === '' ? show : type)({ part, text: inputOf(event) }),
+      }),
+    ),
+  }
+}
+
+interface BoundProps {
+  readonly label: string
+  /** The choices: `time`, `offset`, and the positions that need no value. */
+  readonly titles: Readonly<Record<string, string>>
+  /** A position in the API's syntax. */
+  readonly value: string
+  /** The position that applies while a time or an offset is chosen, but not entered. */
+  readonly open: string
+  readonly change: (value: string) => void
+}
+
+function Bound({ label, titles, value, open, change }: BoundProps): JSX.Element {
   const { t, format } = useConsole()
-  const [given, value = ''] = query.from.split(':') as [StartKind, string?]
-  const [kind, setKind] = useState<StartKind>(given)
-  useLayoutEffect(() => setKind(given), [given])
-  const time = useTyped(given === 'time' ? format.time(Number(value)).slice(0, 19).replace(' ', 'T') : '')
-  const offset = useTyped(given === 'offset' ? value : '')
-  const choose = (next: StartKind): void => {
-    setKind(next)
-    if (next === 'newest' || next === 'oldest') show({ ...query, from: next })
+  const given = boundOf(value)
+  const [chosen, setChosen] = useState(open)
+  useLayoutEffect(() => {
+    if (value !== open) setChosen(open)
+  }, [value, open])
+  const kind = given?.kind ?? (value === open ? chosen : value)
+  const time = useTyped(given?.kind === 'time' ? format.time(given.number).slice(0, 19).replace(' ', 'T') : '')
+  const offset = useTyped(given?.kind === 'offset' ? String(given.number) : '')
+  const choose = (next: string): void => {
+    const needsValue = next === 'time' || next === 'offset'
+    setChosen(needsValue ? next : open)
+    change(needsValue ? open : next)
   }
   const chooseTime = (text: string): void => {
     const ms = timeOfInput(text, format.isUtc)
-    if (ms !== null) show({ ...query, from: `time:${ms}` })
+    if (ms !== null) change(`time:${ms}`)
   }
   return h(
     'span',
     { class: 'start' },
     h(
       'select',
-      { 'aria-label': t.startAt, value: kind, onChange: (event: Event) => choose(inputOf(event) as StartKind) },
-      (['newest', 'oldest', 'time', 'offset'] as const).map((one) =>
-        h('option', { key: one, value: one }, t.starts[one]),
-      ),
+      { 'aria-label': label, value: kind, onChange: (event: Event) => choose(inputOf(event)) },
+      Object.entries(titles).map(([one, title]) => h('option', { key: one, value: one }, title)),
     ),
     kind === 'time'
       ? h('input', {
           type: 'datetime-local',
           step: 1,
           max: LAST_INPUT_TIME,
-          'aria-label': t.starts.time,
+          'aria-label': titles['time'],
           ...time,
           onChange: (event: Event) => chooseTime(inputOf(event)),
+          // The input is also empty while one of its parts is retyped.
+          onBlur: (event: Event) => inputOf(event) === '' && given !== null && choose('time'),
         })
       : null,
-    kind === 'time' ? h('small', null, format.zone(nowMs())) : null,
+    kind === 'time' ? h('small', null, format.zone(given?.number ?? nowMs())) : null,
     kind === 'offset'
       ? h('input', {
           type: 'number',
           min: 0,
           max: Number.MAX_SAFE_INTEGER,
-          'aria-label': t.starts.offset,
-          placeholder: '0',
+          'aria-label': titles['offset'],
+          placeholder: t.offsetPlaceholder,
           ...offset,
-          onChange: (event: Event) => show({ ...query, from: `offset:${inputOf(event) || 0}` }),
+          onChange: (event: Event) => (inputOf(event) === '' ? choose('offset') : change(`offset:${inputOf(event)}`)),
         })
       : null,
   )
@@ -172,37 +230,4 @@ function useTyped(given: string): { value: string; onInput: (event: Event) => vo
   const [value, setValue] = useState(given)
   useLayoutEffect(() => setValue(given), [given])
   return { value, onInput: (event) => setValue(inputOf(event)) }
-}
-
-/** Saves the search results. Records that are truncated in the list are fetched in full first. */
-function Download({ topic, rows }: { topic: string; rows: readonly RecordRow[] }): JSX.Element {
-  const { t, format, notify } = useConsole()
-  const save = async (form: 'jsonl' | 'csv'): Promise<void> => {
-    notify(t.preparing)
-    try {
-      const whole = await wholeRecords(topic, rows)
-      const timeOf = ({ timestampMs }: RecordRow): string => `${format.time(timestampMs)} ${format.zone(timestampMs)}`
-      const text = form === 'csv' ? csvOf(whole, timeOf) : whole.map((row) => jsonLine(topic, row)).join('')
-      saveFile(`${topic}.${form}`, text)
-      const leftOut = rows.length - whole.length
-      notify([t.saved(whole.length), leftOut === 0 ? '' : t.leftOut(leftOut)].join(' '))
-    } catch (error) {
-      notify((error as Error).message || t.noResponse)
-    }
-  }
-  const isEmpty = rows.length === 0
-  return h(
-    Popup,
-    { title: t.download, icon: 'save' },
-    h('button', { type: 'button', class: 'quiet', disabled: isEmpty, onClick: () => void save('jsonl') }, t.jsonLines),
-    h('button', { type: 'button', class: 'quiet', disabled: isEmpty, onClick: () => void save('csv') }, 'CSV'),
-  )
-}
-
-function saveFile(name: string, text: string): void {
-  const url = URL.createObjectURL(new Blob([text]))
-  const link = Object.assign(document.createElement('a'), { href: url, download: name })
-  link.click()
-  // Revoke the URL only after a delay, because the browser reads the blob after the click.
-  after(SAVING_MS_MAX, () => URL.revokeObjectURL(url))
 }

@@ -11,7 +11,6 @@ import { Copy, Failure, Icon } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 import { positionName, type RecordPosition } from './record-query.ts'
 import { canSendAgain, SendRecordDialog } from './send-record.ts'
-import { isOutdated } from './whole-records.ts'
 
 /** Values larger than this are loaded only when the user requests them. */
 const BYTES_AT_ONCE_MAX = 256 * 1024
@@ -98,6 +97,12 @@ export function RecordDetail({ topic, position, row, onClose, onSent, addColumn 
   )
 }
 
+/** A list truncates long values, and may have been loaded before a transaction ended. */
+function isOutdated({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
+  const isTruncated = [key, value, ...headers.map((header) => header.value)].some(({ cut }) => cut)
+  return isTruncated || moreHeaders !== undefined || transaction === 'open'
+}
+
 /**
  * Whether the full record can be fetched from the server: the row may be truncated, but is committed and not masked.
  */
@@ -136,7 +141,7 @@ function Parts({ record, actions }: { record: RecordRow; actions: FieldActions }
         ? null
         : h(
             'table',
-            { class: 'plain' },
+            { class: 'plain headers' },
             h(
               'tbody',
               null,

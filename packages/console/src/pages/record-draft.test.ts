@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Content } from '../api.ts'
-import { initialDraft, ownSchema, type PartDraft, partOf } from './record-draft.ts'
+import {
+  type Draft,
+  editedText,
+  type Form,
+  inForm,
+  initialDraft,
+  ownSchema,
+  type PartDraft,
+  partOf,
+} from './record-draft.ts'
 
 const content = (as: Content['as'], text: string, fields = {}): Content => ({
   as,
@@ -52,4 +61,29 @@ test('an edit, or another schema, is encoded from JSON', () => {
   const string = content('protobuf', 'x', { original: 'AAE=', schemaGuid: 'g', message: 'M', scalar: 'string' })
   assert.deepEqual(part(string), ['schema', { subject: 's', guid: 'g', message: 'M' }, BYTES, false])
   assert.deepEqual(part(string, { schema: TOPIC }), ['schema', TOPIC, { text: '"x"' }, true])
+})
+
+test('an edit keeps the line ends of the other lines, and a new line ends like them', () => {
+  for (const [text, typed, edited] of [
+    ['a\rb\r\nc\nd', 'a\nbx\nc\nd', 'a\rbx\r\nc\nd'],
+    ['a\rb\r\nc\nd', 'xa\nb\nc\ndx', 'xa\rb\r\nc\ndx'],
+    ['a\rb\r\nc\nd', 'ab\nc\nd', 'ab\r\nc\nd'],
+    ['a\rb\r\nc\nd', 'a\nbc\nd', 'a\rbc\nd'],
+    ['a\rb\r\nc', 'x\ny\na\nb\nc', 'x\ny\na\rb\r\nc'],
+    ['a\r\nb', 'a\nb\n', 'a\r\nb\r\n'],
+    ['a\r\n', '', ''],
+    ['', 'a\nb', 'a\nb'],
+  ] as const)
+    assert.equal(editedText(text, typed), edited)
+})
+
+test('another form has the same bytes, even by way of null, and bytes that are no text stay hex', () => {
+  const changed = (draft: Draft, ...forms: Form[]) =>
+    forms.reduce<Draft | null>((last, form) => inForm(last!, form), draft)?.text
+  assert.equal(changed({ form: 'text', text: '10é' }, 'hex'), '3130c3a9')
+  assert.equal(changed({ form: 'text', text: '10' }, 'null', 'hex'), '3130')
+  assert.equal(changed({ form: 'text', text: '10' }, 'schema', 'null', 'text'), '10')
+  assert.equal(changed({ form: 'hex', text: 'EF BB BF 0d' }, 'null', 'text'), '\ufeff\r')
+  assert.equal(changed({ form: 'hex', text: 'ff' }, 'text'), undefined)
+  assert.equal(changed({ form: 'hex', text: 'hello' }, 'text'), 'hello')
 })

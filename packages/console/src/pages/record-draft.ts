@@ -1,6 +1,6 @@
 /** A key, value or header that is being edited, and what is sent for it. */
-import type { Bytes, Content, SchemaChoice } from '../api.ts'
-import { base64OfHex, bytesOfBase64, hexOf } from './record-export.ts'
+import type { Bytes, Content, RecordRow, SchemaChoice } from '../api.ts'
+import { base64OfHex, bytesOfBase64, bytesOfHex, hexOf } from './record-bytes.ts'
 
 /** `schema`: JSON that the server encodes. */
 export type Form = 'schema' | 'text' | 'null' | 'hex'
@@ -8,6 +8,8 @@ export type Form = 'schema' | 'text' | 'null' | 'hex'
 export interface Draft {
   readonly form: Form
   readonly text: string
+  /** With the form `null`: the form of the text that is set aside. */
+  readonly textForm?: Form
 }
 
 /** A key or a value. */
@@ -16,6 +18,7 @@ export interface PartDraft {
   readonly form: Form | null
   /** Null until the user types. The text then follows the form: the original, a sample, or nothing. */
   readonly text: string | null
+  readonly textForm?: Form
   /** Null until the user chooses: the original's own schema, or else the topic's. */
   readonly schema: SchemaChoice | null
 }
@@ -83,6 +86,59 @@ export function partOf(draft: PartDraft, source: PartSource, sample: string): Pa
 function textIn(form: Form, content: Content): string {
   if (form === 'hex' || content.original === undefined) return draftOf(content).text
   return content.scalar === 'string' ? JSON.stringify(content.text) : content.text
+}
+
+export function isHex(text: string): boolean {
+  return /^(?:[0-9a-f]{2})*$/i.test(text.replaceAll(/\s/g, ''))
+}
+
+/** Shows the same bytes in another form. Returns null if they are not text. */
+export function inForm({ form: last, text, textForm = 'text' }: Draft, form: Form): Draft | null {
+  const before = last === 'null' ? textForm : last
+  if (form === 'null') return { form, text, textForm: before }
+  if ((form === 'hex') === (before === 'hex')) return { form, text }
+  if (form === 'hex') return { form, text: hexOf(new TextEncoder().encode(text)) }
+  // What is not hex has no bytes, and was probably typed in the wrong form.
+  if (!isHex(text)) return { form, text }
+  try {
+    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+    return { form, text: decoder.decode(bytesOfHex(text.replaceAll(/\s/g, ''))) }
+  } catch {
+    return null
+  }
+}
+
+const LINE_END = /\r\n|\r|\n/g
+
+/** Returns the text as a textarea holds it. */
+export function shownText(text: string): string {
+  return text.replaceAll(LINE_END, '\n')
+}
+
+/**
+ * Applies an edit of `shownText(text)` to the text, so that each line keeps its CR, LF or CRLF. A new line ends like the
+ * others, if they agree.
+ */
+export function editedText(text: string, typed: string): string {
+  const [before, ends] = [shownText(text), text.match(LINE_END) ?? []]
+  let same = 0
+  while (same < Math.min(before.length, typed.length) && before.at(-same - 1) === typed.at(-same - 1)) same++
+  const lines = typed.split('\n')
+  const lastCount = typed.slice(typed.length - same).split('\n').length - 1
+  const [first, last] = [ends.slice(0, ends.length - lastCount), ends.slice(ends.length - lastCount)]
+  const usual = new Set(ends).size === 1 ? ends[0]! : '\n'
+  const firstCount = lines.length - 1 - lastCount
+  return lines.map((line, i) => line + (i < firstCount ? (first[i] ?? usual) : (last[i - firstCount] ?? ''))).join('')
+}
+
+/** Guesses the source of a dead-letter topic from its name, for example `orders` for `orders.dead-letter`. */
+export function originOf(topic: string): string | null {
+  return /^(.+)[._-](?:dead[._-]?letters?|dlq|dlt|errors?|retry)$/i.exec(topic)?.[1] ?? null
+}
+
+/** Returns the record from which a dead letter was made, and any other record as it is. */
+export function unwrapped(row: RecordRow): RecordRow {
+  return { ...row, headers: row.headers.filter((_, index) => row.origin?.addedHeaders.includes(index) !== true) }
 }
 
 export function draftOf({ as, text, original }: Content): Draft {

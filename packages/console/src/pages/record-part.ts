@@ -6,8 +6,10 @@ import { apiPath, useConsole } from './console-context.ts'
 import { type Loaded, useData } from './data.ts'
 import { Caution, Choice, Failure, Field, inputOf } from './parts.ts'
 import {
+  editedText,
   type Form,
   formOf,
+  inForm,
   initialDraft,
   isOwn,
   ownSchema,
@@ -16,6 +18,7 @@ import {
   type PartSource,
   partOf,
   schemaOf,
+  shownText,
 } from './record-draft.ts'
 
 const ROWS_MAX = 14
@@ -29,6 +32,8 @@ export interface EditedPart extends Part, PartSource {
   /** False while the schema or its sample is not known. */
   readonly isReady: boolean
   readonly change: (changes: Partial<PartDraft>) => void
+  /** Changes the form, but not the bytes. Returns false if they are not text. */
+  readonly choose: (form: Form) => boolean
 }
 
 interface PartOptions {
@@ -49,6 +54,15 @@ export function usePart(name: 'key' | 'value', { topic, target, original, subjec
   const part = partOf({ ...draft, schema }, source, sample.data?.text ?? '')
   // Until the subjects have loaded, JSON for a topic with a schema would be sent as text.
   const isDecided = draft.form !== null || !isPending(subjects)
+  const change = (changes: Partial<PartDraft>): void => setDraft((last) => ({ ...last, ...changes }))
+  // Until the user types, a sample and a decoded original follow the form by themselves.
+  const follows =
+    draft.text === null && (original === undefined || original.as === 'null' || original.original !== undefined)
+  const choose = (form: Form): boolean => {
+    const next = follows ? { form } : inForm({ ...draft, form: part.form, text: part.text }, form)
+    if (next !== null) change(next)
+    return next !== null
+  }
   return {
     ...source,
     ...part,
@@ -57,7 +71,8 @@ export function usePart(name: 'key' | 'value', { topic, target, original, subjec
     sample,
     isProtobuf: schema?.message !== undefined,
     isReady: isDecided && !isLoading && (part.form !== 'schema' || schema !== null),
-    change: (changes) => setDraft((last) => ({ ...last, ...changes })),
+    change,
+    choose,
   }
 }
 
@@ -97,7 +112,9 @@ interface PartFieldProps {
 
 export function PartField({ title, part, rows, hint }: PartFieldProps): JSX.Element {
   const { t } = useConsole()
-  const { form, text, own, subjects, sample, change } = part
+  const { form, text, own, subjects, sample, change, choose } = part
+  // A new object each time, so that the refused choice is drawn back.
+  const [refused, setRefused] = useState<{ readonly text: string } | null>(null)
   return h(
     'div',
     { class: 'draft' },
@@ -114,7 +131,7 @@ export function PartField({ title, part, rows, hint }: PartFieldProps): JSX.Elem
           ['hex', t.asHex],
           ['null', 'null'],
         ],
-        onChange: (chosen) => change({ form: chosen }),
+        onChange: (chosen) => setRefused(choose(chosen) ? null : { text }),
       }),
     ),
     form === 'schema' ? h(SchemaFields, { title, part }) : null,
@@ -122,11 +139,12 @@ export function PartField({ title, part, rows, hint }: PartFieldProps): JSX.Elem
       ? h('p', { class: 'dim' }, hint)
       : h('textarea', {
           rows: form === 'schema' ? Math.max(rows, Math.min(text.split('\n').length, ROWS_MAX)) : rows,
-          value: text,
+          value: shownText(text),
           spellcheck: false,
           'aria-label': title,
-          onInput: (event: Event) => change({ text: inputOf(event) }),
+          onInput: (event: Event) => change({ text: editedText(text, inputOf(event)) }),
         }),
+    refused?.text === text ? h(Caution, {}, t.notText) : null,
     form === 'schema' && sample.failure !== null ? h(Failure, { failure: sample.failure }) : null,
     form === 'schema' ? h(SchemaHint, { part }) : null,
     form === 'text' ? h(TextCaution, { part }) : null,

@@ -5,8 +5,9 @@
 
 import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
-import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Content, RecordRow } from '../api.ts'
+import { HttpError } from './api-client.ts'
 import { nowMs, rememberedList, rememberList } from './browser.ts'
 import { ChangeButton } from './change-dialog.ts'
 import { addressOf, useConsole } from './console-context.ts'
@@ -18,9 +19,19 @@ import { useRefusal } from './permissions.ts'
 import { unresponsiveBrokers } from './problem-text.ts'
 import { RecordBar } from './record-bar.ts'
 import { RecordDetail } from './record-detail.ts'
-import { positionName, positionOfName, queryEntries, type RecordQuery, recordQueryOf } from './record-query.ts'
+import { DownloadStatus, useDownloads } from './record-download.ts'
+import { originOf } from './record-draft.ts'
+import {
+  type Condition,
+  mistakeIn,
+  positionName,
+  positionOfName,
+  queryStringOf,
+  type RecordQuery,
+  recordQueryOf,
+} from './record-query.ts'
 import { type LiveView, type RecordSearch, useLiveView, useRecordSearch } from './record-search.ts'
-import { originOf, SendAllDialog } from './send-all.ts'
+import { SendAllDialog } from './send-all.ts'
 import { type Column, table } from './table.ts'
 
 const FIELDS_BESIDE_VALUE_MAX = 2
@@ -37,7 +48,15 @@ interface RecordsTabProps {
 export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Element {
   const { t, route, go, format } = useConsole()
   const query = recordQueryOf(route.query)
-  const queryString = new URLSearchParams(queryEntries(query)).toString()
+  const queryString = queryStringOf(query)
+  const [conditions, type] = useTypedConditions(query)
+  const typed = { ...query, conditions }
+  const isTyping = queryStringOf(typed) !== queryString
+  const isFiltered =
+    queryString !==
+    queryStringOf({ ...recordQueryOf(new URLSearchParams()), from: query.from === 'oldest' ? 'oldest' : 'newest' })
+  const downloads = useDownloads(name)
+  const [isSending, setSending] = useState(false)
   const isLive = route.query.get('live') === 'true'
   const [fields, setFields] = useFieldColumns(name)
   const columnQuery = useMemo(() => new URLSearchParams(fields.map((path) => ['column', path])).toString(), [fields])
@@ -46,21 +65,29 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
   const { rows } = live
   const open = positionOfName(route.query.get('record'))
   const show = (next: RecordQuery, isNowLive = isLive): void => {
-    go(addressOf(['topics', name], { ...queryEntries(next), live: isNowLive ? 'true' : '' }))
+    type(next.conditions)
+    if (queryStringOf(next) === queryString && isNowLive === isLive) search.again()
+    else go(addressWithQuery(name, { queryString: queryStringOf(next), isLive: isNowLive }))
+  }
+  const download = (form: 'jsonl' | 'csv'): void => {
+    if (isTyping) show(typed)
+    if (mistakeIn(typed) === null) downloads.start(form, queryStringOf(typed))
   }
   const addressWith = useCallback(
-    (record: string) => {
-      const entries = { ...Object.fromEntries(new URLSearchParams(queryString)), live: isLive ? 'true' : '' }
-      return addressOf(['topics', name], { ...entries, record })
-    },
+    (record: string) => addressWithQuery(name, { queryString, isLive, record }),
     [name, queryString, isLive],
   )
   const hrefOf = useCallback((row: RecordRow) => addressWith(positionName(row)), [addressWith])
   const close = useCallback(() => go(addressWith('')), [go, addressWith])
   const isSplit = open !== null
+  const zones = useMemo(
+    () => new Set(rows.flatMap(({ timestampMs: ms }) => (ms < 0 ? [] : [format.zone(ms)]))),
+    [rows, format],
+  )
+  const zone = zones.size > 1 ? null : ([...zones][0] ?? format.zone(nowMs()))
   const columns = useMemo(
-    () => columnsOf({ t, format, isSplit, fields, setFields }),
-    [t, format, isSplit, fields, setFields],
+    () => columnsOf({ t, format, zone, isSplit, fields, setFields }),
+    [t, format, zone, isSplit, fields, setFields],
   )
   const { again } = search
   useEffect(() => {
@@ -88,19 +115,35 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
   useEffect(() => {
     if (rows.length > 0) endFirstSteps()
   }, [rows.length])
+  const hasLetters = rows.some(({ origin }) => origin !== undefined)
+  // Offer a bulk resend only for search results, or for dead letters.
+  const resend = isFiltered || hasLetters || originOf(name) !== null ? () => setSending(true) : null
+  const mistake = mistakeIn(query)
+  const status = (): JSX.Element => {
+    if (isTyping) return h(NotSearched, { search: () => show(typed) })
+    if (mistake !== null)
+      return h(Failure, { failure: new HttpError(t.queryMistakes[mistake], { status: 400, code: null }) })
+    return isLive ? h(LiveStatus, { live }) : h(SearchStatus, { search, isFiltered, resend })
+  }
   return h(
     'div',
     null,
-    h(RecordBar, { topic: name, partitions, query, isLive, rows: search.isOld && !isLive ? [] : rows, show }),
-    isLive
-      ? h(LiveStatus, { live })
-      : h(SearchStatus, { topic: name, partitions, search, queryString, isFiltered: query.text !== '' }),
+    h(RecordBar, { topic: name, partitions, query: typed, isLive, type, show, download }),
+    h(
+      'div',
+      null,
+      downloads.started.map((one) => h(DownloadStatus, { key: one.id, download: one, downloads })),
+    ),
+    status(),
+    isSending
+      ? h(SendAllDialog, { topic: name, queryString, hasLetters, onSent: again, onClose: () => setSending(false) })
+      : null,
     h(
       'div',
       { class: open === null ? 'records' : 'records split' },
       h(
         'div',
-        { class: search.isOld && !isLive ? 'found old' : 'found' },
+        { class: isTyping || (search.isOld && !isLive) ? 'found old' : 'found' },
         table<RecordRow>({
           label: t.records,
           class: 'record-list',
@@ -113,7 +156,12 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
               .filter(Boolean)
               .join(' · '),
           selected: open === null ? null : positionName(open),
-          empty: search.isRunning || search.failure !== null ? '' : query.text === '' ? t.noRecords : t.noneFound,
+          empty:
+            search.isRunning || search.failure !== null
+              ? ''
+              : query.conditions.length === 0
+                ? t.noRecords
+                : t.noneFound,
         }),
         isLive ? null : h(GoOn, { search }),
       ),
@@ -130,6 +178,25 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
           }),
     ),
   )
+}
+
+function addressWithQuery(
+  topic: string,
+  { queryString, isLive, record = '' }: { queryString: string; isLive: boolean; record?: string },
+): string {
+  const parts = [queryString, isLive ? 'live=true' : '', record === '' ? '' : `record=${record}`].filter(Boolean)
+  return `${addressOf(['topics', topic])}${parts.length === 0 ? '' : '?'}${parts.join('&')}`
+}
+
+/** Returns the conditions of the controls, which include empty ones. Another URL replaces them with its own. */
+function useTypedConditions(query: RecordQuery): [readonly Condition[], (conditions: readonly Condition[]) => void] {
+  const given = query.conditions.length > 0 ? query.conditions : [{ part: 'search', text: '' } as const]
+  const [typed, setTyped] = useState(given)
+  const queryString = queryStringOf(query)
+  useLayoutEffect(() => {
+    setTyped((last) => (queryStringOf({ ...query, conditions: last }) === queryString ? last : given))
+  }, [queryString])
+  return [typed, setTyped]
 }
 
 /** Returns the keyboard focus to the record's row when its detail panel is closed. */
@@ -155,6 +222,8 @@ function useCloseByEscape(close: (() => void) | null): void {
 }
 
 interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'format'> {
+  /** The offset from UTC that all rows share. Null if they lie on both sides of a change of the clocks. */
+  readonly zone: string | null
   /** Whether the detail panel is open next to the list, which makes the list narrower. */
   readonly isSplit: boolean
   /** Paths of the JSON fields that are shown as columns. */
@@ -162,7 +231,7 @@ interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'forma
   readonly setFields: (fields: readonly string[]) => void
 }
 
-function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Column<RecordRow>[] {
+function columnsOf({ t, format, zone, isSplit, fields, setFields }: ColumnContext): Column<RecordRow>[] {
   const time = ({ timestampMs }: RecordRow): JSX.Element => {
     const text = format.time(timestampMs)
     return h(
@@ -170,6 +239,7 @@ function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Co
       null,
       h('span', { class: 'date' }, h('span', { class: 'year' }, text.slice(0, 5)), text.slice(5, 11)),
       text.slice(11),
+      zone === null && timestampMs >= 0 ? h('span', { class: 'dim' }, ` ${format.zone(timestampMs)}`) : null,
     )
   }
   const value: Column<RecordRow> = {
@@ -184,8 +254,8 @@ function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Co
   return [
     {
       id: 'time',
-      title: `${t.time} (${format.zone(nowMs())})`,
-      width: isSplit ? '9.75rem' : '12rem',
+      title: zone === null ? t.time : `${t.time} (${zone})`,
+      width: `${(isSplit ? 9.75 : 12) + (zone === null ? 3.5 : 0)}rem`,
       kind: 'code',
       phone: 'name',
       cell: time,
@@ -253,16 +323,14 @@ function useFieldColumns(topic: string): [readonly string[], (fields: readonly s
  * ended.
  */
 interface SearchStatusProps {
-  readonly topic: string
-  readonly partitions: number
-  readonly queryString: string
   readonly search: RecordSearch
   readonly isFiltered: boolean
+  /** Null if the page offers no resend. */
+  readonly resend: (() => void) | null
 }
 
-function SearchStatus({ topic, partitions, search, queryString, isFiltered }: SearchStatusProps): JSX.Element {
+function SearchStatus({ search, isFiltered, resend }: SearchStatusProps): JSX.Element {
   const { t, format, cluster } = useConsole()
-  const [isSending, setSending] = useState(false)
   // The target may be another topic, so the dialog checks the permission.
   const refusal = useRefusal()
   const { isRunning, read, isOld, share, end, failure } = search
@@ -285,11 +353,19 @@ function SearchStatus({ topic, partitions, search, queryString, isFiltered }: Se
     { class: 'progress' },
     h('span', { role: 'status' }, end === null ? '' : `${counts} ${endText(search, t)}`),
     h('button', { type: 'button', class: 'quiet', onClick: search.again }, t.refresh),
-    // Offer a bulk resend only for search results, or for the records of a dead-letter topic.
-    rows.length < 2 || !(isFiltered || originOf(topic) !== null)
+    rows.length === 0 || resend === null
       ? null
-      : h(ChangeButton, { title: t.sendTheseAgain, refusal, quiet: true, onClick: () => setSending(true) }),
-    isSending ? h(SendAllDialog, { topic, partitions, search, queryString, onClose: () => setSending(false) }) : null,
+      : h(ChangeButton, { title: t.sendTheseAgain, refusal, quiet: true, onClick: resend }),
+  )
+}
+
+function NotSearched({ search }: { search: () => void }): JSX.Element {
+  const { t } = useConsole()
+  return h(
+    'div',
+    { class: 'progress' },
+    h('span', null, t.notSearched),
+    h('button', { type: 'button', onClick: search }, t.searchNow),
   )
 }
 

@@ -1,176 +1,192 @@
 /**
- * Resends the results of a search to a topic, oldest first, for example from a dead-letter topic back to its source.
+ * The dialog that resends all matches of the query: dead letters to where they came from, or any records to a topic.
+ * The server sends them step by step, and the cluster remembers which were sent (server/record-resends.ts).
  */
 import { h, type JSX } from 'preact'
-import { useState } from 'preact/hooks'
-import type { NewRecord, RecordRow, SearchEnd, Topic } from '../api.ts'
-import { fetchJson, fetchRecords, HttpError, noResponseError } from './api-client.ts'
-import { nowMs, rememberedList, rememberList } from './browser.ts'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { Resend, ResendStep } from '../api.ts'
+import { Check } from './access-parts.ts'
+import { fetchJson, type HttpError } from './api-client.ts'
+import { after } from './browser.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
 import { ottlaCommand } from './format.ts'
-import { Choice, Field, inputOf } from './parts.ts'
+import { Choice, Failure, Field, inputOf } from './parts.ts'
 import { useRefusal } from './permissions.ts'
-import { bytesOfContent } from './record-draft.ts'
-import type { RecordSearch } from './record-search.ts'
-import { canSendAgain } from './send-record.ts'
-import type { Texts } from './texts-en.ts'
-import { wholeRecords } from './whole-records.ts'
+import { originOf } from './record-draft.ts'
 
-/** The maximum number of records to resend. Larger sets would take too long in a browser, and require the CLI tool. */
-const RECORDS_MAX = 10_000
-const PAGE_RECORDS = 1_000
-/** The maximum number of truncated records whose full content is fetched concurrently. */
-const LOADED_MAX = 8
-
-/**
- * Returns the source of a dead-letter topic, for example `orders` for `orders.dead-letter`. Returns null for other
- * topics.
- */
-export function originOf(topic: string): string | null {
-  return /^(.+)[._-](?:dead[._-]?letters?|dlq|dlt|errors?|retry)$/i.exec(topic)?.[1] ?? null
-}
+/** The count waits for a pause in typing, because it reads all matches. */
+const TYPING_MS = 300
 
 interface SendAllDialogProps {
   readonly topic: string
-  readonly partitions: number
-  readonly search: RecordSearch
-  /** The query of the search. */
   readonly queryString: string
+  /** Whether the list shows a record that names its origin. */
+  readonly hasLetters: boolean
+  readonly onSent: () => void
   readonly onClose: () => void
 }
 
-export function SendAllDialog({ topic, partitions, search, queryString, onClose }: SendAllDialogProps): JSX.Element {
+export function SendAllDialog({ topic, queryString, hasLetters, onSent, onClose }: SendAllDialogProps): JSX.Element {
   const { t, format } = useConsole()
-  const { rows, end } = search
+  const [destination, setDestination] = useState<'origin' | 'topic'>(hasLetters ? 'origin' : 'topic')
   const [target, setTarget] = useState(originOf(topic) ?? topic)
-  // If the search is incomplete, the user must choose the scope. The list may contain only the newest records, and
-  // sending those first would reorder the records in the target topic.
-  const [scope, setScope] = useState<'shown' | 'all' | null>(end?.cursor == null ? 'shown' : null)
-  const [skipsSent, setSkipsSent] = useState(true)
-  const [progress, setProgress] = useState({ sent: 0, all: 0 })
-  const refusal = useRefusal({ operation: 'write', on: 'topic', name: target })
-  const before = sentBefore(topic, target)
+  const [again, setAgain] = useState(false)
+  const [sent, setSent] = useState<number | null>(null)
+  const isOpen = useRef(true)
+  useEffect(() => {
+    return () => {
+      isOpen.current = false
+    }
+  }, [])
+  const resend: Resend = { ...(destination === 'topic' && { to: target.trim() }), ...(again && { again }) }
+  const pathOf = (action: string): string => `${apiPath('topics', topic, 'records', action)}?${queryString}`
+  const { plan, failure, recount } = usePlan(pathOf('resend-plan'), resend)
+  const refusal = useRefusal(
+    ...(plan?.targets ?? []).map(({ topic: name }) => ({ operation: 'write', on: 'topic', name }) as const),
+  )
   const run = async (): Promise<string> => {
-    const found = scope === 'all' ? await allFound({ topic, queryString, t }) : inOrder(rows, queryString)
-    // Initialize the set with the records that were already resent, because an earlier attempt may have stopped
-    // partway.
-    const names = new Set(sentBefore(topic, target).names)
-    const wanted = found.filter((row) => !skipsSent || !names.has(nameOf(row)))
-    const keepsPartition = target === topic || (await partitionsOf(target)) === partitions
-    let sent = 0
+    let total: ResendStep | null = null
+    setSent(0)
     try {
-      for (let at = 0; at < wanted.length; at += LOADED_MAX) {
-        const whole = await wholeRecords(topic, wanted.slice(at, at + LOADED_MAX))
-        for (const row of whole.filter(canSendAgain)) {
-          const body = newRecordOf(row, keepsPartition)
-          await fetchJson(apiPath('topics', target, 'records'), { method: 'POST', body })
-          names.add(nameOf(row))
-          setProgress({ sent: ++sent, all: wanted.length })
-        }
+      // A step that has begun is awaited, so that the count of a cancelled resend is exact.
+      for await (total of steps(pathOf('resend'), { ...resend, cursor: plan!.start! })) {
+        setSent(total.sent)
+        if (!isOpen.current) break
       }
     } catch (error) {
-      const { message, status, code } = error as HttpError
-      throw new HttpError(`${t.sentSoFar(sent, wanted.length)} ${message || t.noResponse}`, { status, code })
+      // Only the cluster knows how much of the failed step was sent.
+      setSent(null)
+      setAgain(false)
+      recount()
+      throw error
     } finally {
-      if (sent > 0) rememberSent(topic, target, names)
+      onSent()
     }
-    search.again()
-    return [t.allSent(sent, target), sent === wanted.length ? '' : t.notSent(wanted.length - sent)].join(' ')
+    const { sent: count, targets, cursor } = total!
+    if (cursor !== null) return t.resendStopped(format.count(count))
+    return t.allSent(format.count(count), targets.map((one) => one.topic).join(', '))
   }
-  const command = ottlaCommand('produce', target || 'TOPIC', ['--json', '--schema', 'none', '--file', `${topic}.jsonl`])
-  const isReady = target !== '' && scope !== null
+  const close = (): void => {
+    if (isOpen.current) onClose()
+    isOpen.current = false
+  }
+  const isCounted = plan !== null && plan.cursor === null
+  const isWhole = isCounted && queryString === '' && destination === 'origin' && !again && plan.groups.length === 1
+  const command = isWhole ? ottlaCommand('group replay-dead-letters', plan.groups[0]!, ['--topic', topic]) : null
   return h(
     ChangeDialog,
-    { title: t.sendTheseAgain, action: t.send, command, ready: isReady, refusal, run, onClose },
-    h('p', null, t.sendAllExplained),
-    end?.cursor == null
-      ? null
-      : h(Choice<'shown' | 'all'>, {
-          label: t.record,
-          value: scope as 'shown',
-          options: [
-            ['shown', t.sendShown(format.count(rows.length))],
-            ['all', t.sendFound],
-          ],
-          onChange: setScope,
-        }),
+    {
+      title: t.sendTheseAgain,
+      action: t.send,
+      command,
+      ready: isCounted && plan.sent > 0,
+      refusal,
+      run,
+      onClose: close,
+    },
     h(
-      Field,
-      { label: t.topic },
-      h('input', { value: target, required: true, onInput: (event: Event) => setTarget(inputOf(event)) }),
+      'fieldset',
+      { class: 'resend', disabled: sent !== null },
+      h(Choice<typeof destination>, {
+        label: t.destination,
+        value: destination,
+        options: [
+          ['origin', t.toOrigin],
+          ['topic', t.toTopic],
+        ],
+        onChange: setDestination,
+      }),
+      destination === 'origin'
+        ? null
+        : h(
+            Field,
+            { label: t.topic },
+            h('input', { value: target, required: true, onInput: (event: Event) => setTarget(inputOf(event)) }),
+          ),
+      h('p', { class: 'dim' }, t.resendExplained[destination], ' ', t.resendRemembered),
+      failure === null ? null : h(Failure, { failure, retry: recount }),
+      failure !== null || resend.to === '' ? null : h(Counts, { plan, again }),
+      again || (isCounted && plan.alreadySent > 0)
+        ? h(Check, { label: t.sendThoseToo, checked: again, onChange: setAgain })
+        : null,
     ),
-    before.names.size === 0
+    sent === null
       ? null
       : h(
-          'label',
-          { class: 'check' },
-          h('input', { type: 'checkbox', checked: skipsSent, onChange: () => setSkipsSent(!skipsSent) }),
-          t.skipSent(before.names.size, format.time(before.atMs).slice(0, 16)),
+          'div',
+          { class: 'progress' },
+          h('progress', { value: sent, max: plan?.sent, 'aria-label': t.send }),
+          t.sentSoFar(format.count(sent), format.count(plan?.sent)),
         ),
-    progress.sent === 0 ? null : h('progress', { value: progress.sent, max: progress.all, 'aria-label': t.send }),
   )
 }
 
-/** Returns the rows oldest first. The server returns them either in arrival order or in reverse. */
-function inOrder(rows: readonly RecordRow[], queryString: string): readonly RecordRow[] {
-  return new URLSearchParams(queryString).has('from') ? rows : rows.toReversed()
+function Counts({ plan, again }: { plan: ResendStep | null; again: boolean }): JSX.Element {
+  const { t, format } = useConsole()
+  if (plan === null || plan.cursor !== null)
+    return h('p', { class: 'waiting' }, t.counting(format.count(plan?.sent ?? 0)))
+  const others = [
+    [plan.alreadySent, again ? t.sentTwice : t.alreadySent],
+    [plan.withoutOrigin, t.withoutOrigin],
+    [plan.leftOut, t.notSent],
+  ] as const
+  return h(
+    'div',
+    { role: 'status' },
+    plan.sent === 0 ? h('p', null, h('strong', null, t.nothingToSend)) : null,
+    plan.targets.map(({ topic, records }) =>
+      h('p', { key: topic }, h('strong', null, t.toSend(format.count(records), topic))),
+    ),
+    others.map(([count, text]) => (count === 0 ? null : h('p', null, text(format.count(count))))),
+  )
 }
 
-async function allFound({
-  topic,
-  queryString,
-  t,
-}: {
-  topic: string
-  queryString: string
-  t: Texts
-}): Promise<RecordRow[]> {
-  const query = new URLSearchParams({ from: 'oldest', ...Object.fromEntries(new URLSearchParams(queryString)) })
-  query.set('limit', String(PAGE_RECORDS))
-  const found: RecordRow[] = []
-  let cursor: string | null = null
-  for (;;) {
-    let end: SearchEnd | null = null
-    for await (const some of fetchRecords(topic, { query: query.toString(), cursor })) {
-      found.push(...some.filter((line) => line.type === 'record'))
-      end ??= some.find((line) => line.type === 'end') ?? null
+/** Counts what the resend would send. The plan is complete once its cursor is null. */
+function usePlan(path: string, resend: Resend) {
+  const [round, setRound] = useState(0)
+  const wanted = JSON.stringify([path, resend, round])
+  const [known, setKnown] = useState<{ of: string; plan?: ResendStep; failure?: HttpError }>({ of: '' })
+  useEffect(() => {
+    if (resend.to === '') return
+    const leaving = new AbortController()
+    const count = async (): Promise<void> => {
+      try {
+        for await (const plan of steps(path, resend, leaving.signal)) setKnown({ of: wanted, plan })
+      } catch (failure) {
+        if (!leaving.signal.aborted) setKnown({ of: wanted, failure: failure as HttpError })
+      }
     }
-    if (end === null) throw noResponseError()
-    if (end.reason === 'error') throw new HttpError(end.message ?? t.ends.error, { status: 500, code: null })
-    if (found.length > RECORDS_MAX) throw new HttpError(t.tooManyToSend(RECORDS_MAX), { status: 400, code: null })
-    cursor = end.cursor
-    if (cursor === null) return found
+    after(TYPING_MS, () => void count())
+    return () => leaving.abort()
+  }, [wanted])
+  const { plan = null, failure = null } = known.of === wanted ? known : {}
+  return { plan, failure, recount: () => setRound((last) => last + 1) }
+}
+
+/** Requests one step after the other, and yields their sum so far. */
+async function* steps(path: string, resend: Resend, signal?: AbortSignal): AsyncGenerator<ResendStep, void, void> {
+  let total: ResendStep | null = null
+  while (total?.cursor !== null) {
+    const body: Resend = total === null ? resend : { ...resend, cursor: total.cursor }
+    const step: ResendStep = await fetchJson(path, { method: 'POST', body, ...(signal && { signal }) })
+    total = total === null ? step : sumOf(total, step)
+    yield total
   }
 }
 
-async function partitionsOf(topic: string): Promise<number> {
-  return (await fetchJson<Topic>(apiPath('topics', topic))).partitions
-}
-
-function newRecordOf({ partition, key, value, headers }: RecordRow, keepsPartition: boolean): NewRecord {
+function sumOf(before: ResendStep, step: ResendStep): ResendStep {
+  const records = new Map<string, number>()
+  for (const one of [...before.targets, ...step.targets])
+    records.set(one.topic, (records.get(one.topic) ?? 0) + one.records)
   return {
-    ...(keepsPartition ? { partition } : {}),
-    key: bytesOfContent(key),
-    value: bytesOfContent(value),
-    headers: headers.map((header) => ({ name: header.name, value: bytesOfContent(header.value) })),
+    sent: before.sent + step.sent,
+    targets: Array.from(records, ([topic, count]) => ({ topic, records: count })),
+    groups: [...new Set([...before.groups, ...step.groups])],
+    alreadySent: before.alreadySent + step.alreadySent,
+    withoutOrigin: before.withoutOrigin + step.withoutOrigin,
+    leftOut: before.leftOut + step.leftOut,
+    start: before.start,
+    cursor: step.cursor,
   }
-}
-
-/** Returns an identifier of the record. It includes the timestamp, because a recreated topic reuses the offsets. */
-function nameOf({ partition, offset, timestampMs }: RecordRow): string {
-  return `${partition}-${offset}-${timestampMs}`
-}
-
-/**
- * Returns the records that this browser has already resent from `topic` to `target`, so that the user does not resend
- * them twice by mistake.
- */
-function sentBefore(topic: string, target: string): { readonly atMs: number; readonly names: ReadonlySet<string> } {
-  const [to, atMs, ...names] = rememberedList(`sent.${topic}`)
-  return to === target ? { atMs: Number(atMs), names: new Set(names) } : { atMs: 0, names: new Set() }
-}
-
-function rememberSent(topic: string, target: string, names: ReadonlySet<string>): void {
-  rememberList(`sent.${topic}`, [target, String(nowMs()), ...[...names].slice(-RECORDS_MAX)])
 }

@@ -4,7 +4,7 @@
  */
 import { h, type JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import type { Bytes, Content, NewRecord, RecordPlace, RecordRow, SchemaChoice, SubjectEntry } from '../api.ts'
+import type { Bytes, Content, NewRecord, RecordPlace, RecordRow, SchemaChoice, SubjectEntry, Topic } from '../api.ts'
 import { Check } from './access-parts.ts'
 import { fetchJson } from './api-client.ts'
 import { ChangeDialog } from './change-dialog.ts'
@@ -13,8 +13,19 @@ import { useData } from './data.ts'
 import { ottlaCommand, shellQuote } from './format.ts'
 import { Caution, Field, Icon, inputOf } from './parts.ts'
 import { useRefusal } from './permissions.ts'
-import { bytesOf, bytesOfContent, type Draft, draftOf } from './record-draft.ts'
-import type { jsonContent } from './record-export.ts'
+import {
+  bytesOf,
+  bytesOfContent,
+  type Draft,
+  draftOf,
+  editedText,
+  type Form,
+  inForm,
+  isHex,
+  originOf,
+  shownText,
+  unwrapped,
+} from './record-draft.ts'
 import { PartField, usePart } from './record-part.ts'
 import { useRegistryOption } from './schema-changes.ts'
 
@@ -25,13 +36,16 @@ interface HeaderDraft extends Draft {
   readonly name: string
   /** A header that is resent may have an empty name. */
   readonly isNew?: true
+  /** Set if the user has chosen text for bytes that are none. */
+  readonly isRefused?: true
 }
 
 /**
  * Whether the record can be resent. The record's exact bytes must be available, and its transaction must not be
  * aborted.
  */
-export function canSendAgain({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
+export function canSendAgain(row: RecordRow): boolean {
+  const { key, value, headers, moreHeaders, transaction } = unwrapped(row)
   if (transaction !== undefined || moreHeaders !== undefined) return false
   // With masks, decoded JSON comes without its original bytes. Its text lacks the schema id that preceded it, or has
   // dates where an envelope of Kafka Connect has numbers.
@@ -53,12 +67,17 @@ interface SendRecordDialogProps {
 
 export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordDialogProps): JSX.Element {
   const { t, format } = useConsole()
-  const [target, setTarget] = useState(topic)
+  const origin = record === undefined ? null : (record.origin?.topic ?? originOf(topic))
+  const [target, setTarget] = useState(origin ?? topic)
+  const [isRemembered, setRemembered] = useState(true)
   // The partition that the user has chosen, or null until the user chooses one.
   const [chosen, setChosen] = useState<string | null>(null)
   const [protobufJson, setProtobufJson] = useState(false)
   const [headers, setHeaders] = useState<readonly HeaderDraft[]>(
-    (record?.headers ?? []).map((header) => ({ name: header.name, ...draftOf(header.value) })),
+    (record === undefined ? [] : unwrapped(record).headers).map((header) => ({
+      name: header.name,
+      ...draftOf(header.value),
+    })),
   )
   const refusal = useRefusal({ operation: 'write', on: 'topic', name: target })
   // Unlike a request for one subject, the list causes no denied request.
@@ -68,8 +87,18 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
   const value = usePart('value', { topic, target, original: record?.value, subjects })
   const encode = (['key', 'value'] as const).filter((name) => ({ key, value })[name].isEncoded)
   const withSchema = (['key', 'value'] as const).filter((name) => ({ key, value })[name].topicSubject !== null)
+  const isGuessed = origin !== null && record?.origin === undefined
+  const { data: source } = useData<Topic>(isGuessed ? apiPath('topics', topic) : null)
+  const { data: home } = useData<Topic>(isGuessed ? apiPath('topics', origin) : null)
+  // Without headers that name the original partition, a dead letter's own partition stands for it, as in a resend of all.
+  const twin = home !== null && home.partitions === source?.partitions ? origin : null
   // The bytes of a key that the server encodes may differ from the record's.
-  const own = record === undefined || key.isEncoded ? null : ownPartition(record, { topic, target, key: key.bytes })
+  const own =
+    record === undefined
+      ? null
+      : ownPartition(record, { topics: [topic, twin], target, key: key.isEncoded ? undefined : key.bytes })
+  const replaces =
+    record !== undefined && target === origin ? { topic, partition: record.partition, offset: record.offset } : null
   const partition = chosen ?? own ?? ''
   const body: NewRecord = {
     ...(partition === '' ? {} : { partition: Number(partition) }),
@@ -82,6 +111,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     ...(headers.length === 0
       ? {}
       : { headers: headers.map((header) => ({ name: header.name, value: bytesOf(header) })) }),
+    ...(replaces !== null && isRemembered && { replaces }),
   }
   const run = async (): Promise<string> => {
     const position = await fetchJson<RecordPlace>(apiPath('topics', target, 'records'), { method: 'POST', body })
@@ -92,13 +122,13 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     target !== '' &&
     key.isReady &&
     value.isReady &&
-    [key, value, ...headers].every(({ form, text }) => form !== 'hex' || /^(?:\s*[0-9a-f]{2})*\s*$/i.test(text))
+    [key, value, ...headers].every(({ form, text }) => form !== 'hex' || isHex(text))
   return h(
     ChangeDialog,
     {
       title: record === undefined ? t.sendRecord : t.sendAgain,
       action: t.send,
-      command: commandOf(target, body, { registry, withSchema }),
+      command: body.replaces === undefined ? commandOf(target, body, { registry, withSchema }) : null,
       ready: isReady,
       refusal,
       run,
@@ -110,7 +140,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
       h(
         Field,
         { label: t.topic },
-        h('input', { value: target, required: true, onInput: (event: Event) => setTarget(inputOf(event)) }),
+        h('input', { value: target, required: true, onInput: (event: Event) => setTarget(inputOf(event).trim()) }),
       ),
       h(
         Field,
@@ -133,19 +163,21 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
       ? h(Caution, {}, t.protobufJsonOfOriginal)
       : null,
     h(HeaderFields, { headers, change: setHeaders }),
+    replaces === null ? null : h(Check, { label: t.sendOnce, checked: isRemembered, onChange: setRemembered }),
   )
 }
 
 /**
- * Returns the record's original partition, if the topic and key are unchanged. Many clients use a different partitioner
+ * Returns the record's original partition, if the topic and key are unchanged, or it is a dead letter that returns. Many clients use a different partitioner
  * than the console, so partitioning by key could send the record to another partition. The record could then overtake
  * older records with that key or, as a tombstone, fail to delete them.
  */
 export function ownPartition(
-  { partition, key }: RecordRow,
-  sent: { readonly topic: string; readonly target: string; readonly key: Bytes },
+  { partition, key, origin }: RecordRow,
+  sent: { readonly topics: readonly (string | null)[]; readonly target: string; readonly key: Bytes | undefined },
 ): string | null {
-  const isSame = sent.target === sent.topic && JSON.stringify(sent.key) === JSON.stringify(bytesOfContent(key))
+  if (sent.target === origin?.topic) return String(origin.partition)
+  const isSame = sent.topics.includes(sent.target) && JSON.stringify(sent.key) === JSON.stringify(bytesOfContent(key))
   return isSame ? String(partition) : null
 }
 
@@ -159,10 +191,11 @@ function HeaderFields(props: {
   const forms = Object.entries({ text: t.asText, hex: t.asHex, null: 'null' })
   const row = (header: HeaderDraft, index: number): JSX.Element => {
     const title = t.headerNumber(index + 1)
-    const bound = (member: 'name' | 'text' | 'form') => ({
-      value: header[member],
+    const { isRefused, ...draft } = header
+    const bound = (value: string, changesOf: (typed: string) => Partial<HeaderDraft>) => ({
+      value,
       spellcheck: false,
-      onInput: (event: Event) => change(headers.with(index, { ...header, [member]: inputOf(event) })),
+      onInput: (event: Event) => change(headers.with(index, { ...draft, ...changesOf(inputOf(event)) })),
     })
     const remove = (): void => {
       change(headers.toSpliced(index, 1))
@@ -172,15 +205,25 @@ function HeaderFields(props: {
       'div',
       { key: index, class: 'header-draft' },
       h('input', {
-        ...bound('name'),
+        ...bound(header.name, (name) => ({ name })),
         'aria-label': t.nameOfHeader(title),
         placeholder: t.name,
         required: header.isNew,
       }),
-      h('input', { ...bound('text'), 'aria-label': title, placeholder: t.value, disabled: header.form === 'null' }),
+      // An input would drop the line ends.
+      h('textarea', {
+        ...bound(shownText(header.text), (typed) => ({ text: editedText(header.text, typed) })),
+        rows: 1,
+        'aria-label': title,
+        placeholder: t.value,
+        disabled: header.form === 'null',
+      }),
       h(
         'select',
-        { ...bound('form'), 'aria-label': t.formOf(title) },
+        {
+          ...bound(header.form, (form) => inForm(header, form as Form) ?? { isRefused: true }),
+          'aria-label': t.formOf(title),
+        },
         forms.map(([value, label]) => h('option', { key: value, value }, label)),
       ),
       h(
@@ -188,6 +231,7 @@ function HeaderFields(props: {
         { type: 'button', class: 'quiet only-icon', onClick: remove },
         h(Icon, { name: 'close', label: t.removeHeader(title) }),
       ),
+      isRefused ? h(Caution, {}, t.notText) : null,
     )
   }
   const append = (): void => change([...headers, { name: '', form: 'text', text: '', isNew: true }])
@@ -219,8 +263,7 @@ export function commandOf(topic: string, record: NewRecord, { registry, withSche
   const { partition, key, headers = [], encode = [] } = record
   const choices = encode.map((part) => record[`${part}Schema`])
   if (choices.some((choice) => choice === undefined || choice.guid !== undefined)) return null
-  const plain = (bytes: Bytes): ReturnType<typeof jsonContent> =>
-    bytes !== null && 'text' in bytes ? bytes.text : bytes
+  const plain = (bytes: Bytes) => (bytes !== null && 'text' in bytes ? bytes.text : bytes)
   // JSON is inserted as it was typed, so that its numbers keep all digits.
   const jsonOf = (part: 'key' | 'value'): string => {
     const content = plain(record[part])

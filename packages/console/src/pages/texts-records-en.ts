@@ -2,11 +2,24 @@
 import type { ReasonCode } from '../api.ts'
 import { many } from './plural.ts'
 
+function recordsText(count: string): string {
+  return `${count} ${count === '1' ? 'record' : 'records'}`
+}
+
 export const englishRecords = {
   // Records
   record: 'Record',
   startAt: 'Start',
   starts: { newest: 'Newest first', oldest: 'Oldest first', time: 'From a time', offset: 'From an offset' },
+  endAt: 'End',
+  untils: { end: 'To the end', time: 'Before a time', offset: 'Before an offset' },
+  offsetPlaceholder: 'Offset',
+  addCondition: 'Add a condition',
+  conditionPart: (number: number) => `Scope of condition ${number}`,
+  conditionText: (number: number) => `Text of condition ${number}`,
+  removeCondition: (number: number) => `Remove condition ${number}`,
+  notSearched: 'The list still shows the previous search.',
+  searchNow: 'Search',
   allPartitions: 'All partitions',
   searchWhere: 'Where to search',
   searchRecords: 'Search records',
@@ -19,16 +32,22 @@ export const englishRecords = {
     field: 'JSON field',
     exactKey: 'Exact key',
   },
-  fieldForm: 'Use the format customer.id=17, or compare with ==, !=, <, <=, > or >=',
+  queryMistakes: {
+    start: 'The start is not a valid time or offset. Choose another.',
+    end: 'The end is not a valid time or offset. Choose another.',
+    order: 'The start is after the end.',
+    partition: 'The partition is not a number. Choose one.',
+    field: 'Write a JSON field as customer.id=17, or compare it with ==, !=, <, <=, > or >=.',
+  },
   partExamples: {
-    search: 'Find text in keys, values and headers',
+    search: 'Text to find',
     key: 'Text in the key',
     value: 'Text in the value',
     header: 'Text in a header',
     field: 'customer.id=17 or amount>=100',
     exactKey: 'Complete key',
   },
-  filters: 'Start, partition and search scope',
+  filters: 'Start, end and partition',
   live: 'Live',
   liveNow: 'Records appear as they arrive.',
   pause: 'Pause',
@@ -38,8 +57,15 @@ export const englishRecords = {
   download: 'Download',
   jsonLines: 'JSON Lines',
   preparing: 'Preparing the file',
-  leftOut: (count: number) => `${many(count, 'record', 'records')} omitted from aborted or open transactions.`,
-  saved: (count: number) => `${many(count, 'record', 'records')} saved`,
+  allMatches: 'All matching records',
+  savedSoFar: (count: string) => `Downloading. Records so far: ${count}`,
+  saved: (count: string) => `${recordsText(count)} saved.`,
+  leftOut: (count: string) => `${recordsText(count)} omitted from aborted or open transactions.`,
+  changedCells: (count: string) =>
+    `Cells that got an apostrophe, so that no spreadsheet runs them as formulas: ${count}. JSON Lines is exact.`,
+  downloadExact: 'Download JSON Lines',
+  downloadEnds: { stopped: 'The download was stopped, and no file was saved.', failed: 'The download failed.' },
+  seeDownloads: 'The progress is unknown. See the browser’s list of downloads.',
   partitionOffset: 'Partition · Offset',
   key: 'Key',
   value: 'Value',
@@ -126,16 +152,26 @@ export const englishRecords = {
   nameOfHeader: (title: string) => `${title} name`,
   removeHeader: (title: string) => `Remove ${title.toLowerCase()}`,
   sendTheseAgain: 'Resend records',
-  sendAllExplained:
-    'Keys, values and headers are preserved. Partitions are preserved if the target topic has the same partition count. Records are sent oldest first. The command reads a JSON Lines download.',
-  sendShown: (count: string) => `The ${count} shown`,
-  sendFound: 'All search results',
-  skipSent: (count: number, time: string) =>
-    `Skip ${many(count, 'record', 'records')} already resent, most recently at ${time}`,
-  tooManyToSend: (max: number) => `There are more than ${max} records. Use the command instead.`,
-  notSent: (count: number) =>
-    `${many(count, 'record was', 'records were')} skipped because of an aborted transaction or masked values.`,
-  sentSoFar: (sent: number, all: number) => `${sent} of ${all} records were sent.`,
-  allSent: (count: number, topic: string) => `${many(count, 'record', 'records')} sent to ${topic}`,
+  destination: 'Destination',
+  toOrigin: 'Back to their origin',
+  toTopic: 'To a topic',
+  resendExplained: {
+    origin: 'Each dead letter returns to its original topic and partition, without the headers of its failure.',
+    topic: 'Keys, values and headers are preserved. So are partitions, if the topic has the same number of them.',
+  },
+  resendRemembered: 'You can cancel and continue later: the cluster remembers what was resent, by default for 7 days.',
+  counting: (count: string) => `Counting all matches: ${count}…`,
+  toSend: (count: string, topic: string) => `${recordsText(count)} will be sent to ${topic}.`,
+  nothingToSend: 'There is nothing to send.',
+  alreadySent: (count: string) => `Skipped because they were already resent: ${count}`,
+  sentTwice: (count: string) => `Of these, already resent: ${count}`,
+  sendThoseToo: 'Include the records that were already resent',
+  withoutOrigin: (count: string) => `Skipped because they name no origin: ${count}`,
+  notSent: (count: string) => `Skipped because of an aborted or open transaction, or masked values: ${count}`,
+  sentSoFar: (sent: string, all: string) => `${sent} of ${all} sent`,
+  allSent: (count: string, topics: string) => `${recordsText(count)} sent${topics === '' ? '' : ` to ${topics}`}`,
+  resendStopped: (count: string) => `Stopped after ${recordsText(count)}. The next resend continues with the others.`,
+  sendOnce: 'Send it only once, and skip it when the others are resent',
+  notText: 'These bytes are not UTF-8 text, so they stay in hex.',
   recordSent: (partition: number, offset: string) => `Sent to partition ${partition}, offset ${offset}`,
 }

@@ -52,6 +52,7 @@ export const chinese: Texts = {
   shownIsOld: (time) => `当前内容截至 ${time}。`,
   otherBrokers: '其他 broker 也提供此页面。',
   errors: {
+    ALREADY_RESENT: '这条消息之前已经发送或已被跳过。',
     TOPIC_AUTHORIZATION_FAILED: '你没有访问此主题的权限。',
     GROUP_AUTHORIZATION_FAILED: '你没有访问此消费组的权限。',
     CLUSTER_AUTHORIZATION_FAILED: '你没有在集群上执行此操作的权限。',

@@ -14,4 +14,6 @@ export {
   type ResetTarget,
 } from './offset-reset.ts'
 export { executeRecordDeletion, type PlannedDeletion, planRecordDeletion } from './record-deletion.ts'
+export { copyIdOf, RejectedRecordError, Replay, replayIdOf } from './replay.ts'
+export type { Progress } from './replay-progress.ts'
 export { retryChange } from './retry-change.ts'

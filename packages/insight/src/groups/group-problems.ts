@@ -9,9 +9,12 @@ import type { PartitionLag } from './group-lag.ts'
 export const LATE_SECONDS = 300
 export const VERY_LATE_SECONDS = 900
 
-/** The lag of `QUEUE.retry-dead` is the number of a queue's dead jobs, which wait for an operator by design. */
+/**
+ * These groups only record which dead jobs were retried, and which records were resent (changes/replay.ts). The others
+ * wait for an operator by design.
+ */
 export function isExpectedToLag(group: string): boolean {
-  return group.endsWith('.retry-dead')
+  return /\.retry-dead$|\.replay-dead-letters(\.\d+)?$|\.resent-to\./.test(group)
 }
 
 /**

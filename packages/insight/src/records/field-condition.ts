@@ -28,6 +28,31 @@ const NUMBER = /^([+-]?)(?=\.?\d)(\d*)(?:\.(\d+))?(?:e([+-]?\d+))?$/i
 /** Text such as the postal code 01234 does not equal the number 1234. */
 const PADDED = /^0\d|^\+/
 
+/** What separates two conditions. The lookbehind keeps a long run of spaces from being scanned again at each space. */
+const SEPARATOR = /(?<![\s,])(?:,?\s+(?:(or|\|\|)\s+|(?:and|&&)\s+)?)(?=[^\s=<>!"']+\s*(?:!?=|[<>][=>]?)\s*[^\s<>])/gi
+/** A condition that has its operand, and has closed the quotation marks of that. */
+const COMPLETE = /^[^=<>]+[=<>]+\s*(?:"[^"]*"|'[^']*'|[^\s"'=<>].*)$/s
+/** Every record is parsed once for each condition. */
+const CONDITIONS_MAX = 50
+
+/**
+ * Splits `a=1 and b<2 or c=3` into alternatives, each of which lists the conditions that must all hold. A space means
+ * `and`. Throws RangeError if there are too many.
+ */
+export function conditionsIn(text: string): string[][] {
+  const alternatives: string[][] = [[]]
+  let [start, count] = [0, 1]
+  for (const { 0: separator, 1: or, index } of text.matchAll(SEPARATOR)) {
+    if (!COMPLETE.test(text.slice(start, index))) continue
+    if (++count > CONDITIONS_MAX) throw new RangeError(`A field filter can have at most ${CONDITIONS_MAX} conditions`)
+    alternatives.at(-1)!.push(text.slice(start, index))
+    if (or !== undefined) alternatives.push([])
+    start = index + separator.length
+  }
+  alternatives.at(-1)!.push(text.slice(start))
+  return alternatives
+}
+
 /**
  * Returns null if the text has no operator, or only a single `=`. The first `=` belongs to the operator, so that
  * `a>b=c` stays a search for the field `a>b`.

@@ -10,6 +10,7 @@ export {
   Schemas,
   type SchemasTime,
 } from '../formats/schemas.ts'
+export { type Match, type MatchOptions, matchesOf } from './all-matches.ts'
 export { liveLines } from './live-view.ts'
 export { fieldsIn, type MaskRules, Masks } from './masks.ts'
 export { NewestRecords } from './newest-records.ts'
@@ -25,6 +26,7 @@ export {
   planOf,
   planOfCursor,
   type SearchPlan,
+  untilOf,
 } from './search-ranges.ts'
 export {
   AFTER_STABLE,

@@ -70,7 +70,7 @@ async function* arriving(
       if (turn !== null) await turn
       const whole = filtered(record)
       await reader.loading(whole, record.topic)
-      if (!filter.matches(reader.searched(whole, record.topic))) continue
+      if (!filter.matchesTime(record.timestampMs) || !filter.matches(reader.searched(whole, record.topic))) continue
       counts.found++
       if (second.shown >= SHOWN_PER_SECOND_MAX) counts.skipped++
       else {

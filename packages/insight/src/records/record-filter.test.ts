@@ -58,3 +58,38 @@ test('a field search without a path, an operator or an operand is rejected', () 
   for (const search of ['amount', '=5', '==5', '>5', 'amount>', 'amount< '])
     assert.throws(() => new RecordFilter({ fields: [search] }), /expected PATH=VALUE, or a comparison/, search)
 })
+
+test('a field search may have several conditions, and still finds a value that is written like them', () => {
+  const records = ['{"a":1,"b":1}', '{"a":1,"b":2}', '{"a":2,"b":3}', '{"a":"1 b<2"}', '{"a":"x y","c d":1}']
+  for (const [search, found] of Object.entries({
+    'a=1 b<2': [0, 3],
+    'a = 1, b < 2': [0],
+    'a!=2 AND b>1': [1],
+    'a=1 && b=2 or b>=3': [1, 2],
+    'b=1 || b=3': [0, 2],
+    'a=="1 b<2"': [3],
+    'a=x y': [4],
+    'c d=1': [4],
+    'a=="x y" b=1': [],
+  }))
+    assert.deepEqual(
+      records.flatMap((json, i) => (finds(search, json) ? [i] : [])),
+      found,
+      search,
+    )
+  assert.throws(() => new RecordFilter({ fields: ['a=1 '.repeat(51)] }), /at most 50 conditions/)
+})
+
+test('a record must have each text, and one of the exact keys', () => {
+  const [key, value] = [Buffer.from('k1'), Buffer.from('one two')]
+  const record = filtered({ key, value, headers: [{ key: 'h', value: Buffer.from('v') }] })
+  const matches = (name: string, ...texts: string[]) => new RecordFilter({ [name]: texts }).matches(record)
+  for (const [name, a, b] of [
+    ['search', 'k1', 'two'],
+    ['key', 'k', '1'],
+    ['value', 'one', 'two'],
+    ['header', 'h', 'v'],
+  ] as const)
+    assert.deepEqual([matches(name, a, b), matches(name, a, 'x'), matches(name, 'x', b)], [true, false, false], name)
+  assert.deepEqual([matches('exactKey', 'x', 'k1'), matches('exactKey', 'x', 'k')], [true, false])
+})

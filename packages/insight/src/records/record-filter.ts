@@ -1,13 +1,13 @@
 /**
- * Decides which records match a search. A filter is data, never code: strings that a record must contain, and values of
- * JSON fields.
+ * Decides which records match a search. A filter is data, never code: strings that a record must contain, values of
+ * JSON fields, and bounds of its timestamp.
  *
  * Before the records of a batch are examined individually, the whole batch is scanned for each string. For a rare
  * search term, this prefilter eliminates most batches.
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
-import { type Comparison, comparisonOf, satisfies } from './field-condition.ts'
+import { type Comparison, comparisonOf, conditionsIn, satisfies } from './field-condition.ts'
 import { SearchTerm } from './search-term.ts'
 
 /** The JSON escape character. JSON that does not contain it can be searched without unescaping. */
@@ -16,16 +16,19 @@ const ESCAPED = '\\'
 /** The parts of a record that a filter examines. A cursor materializes the headers only when they are needed. */
 export type FilteredRecord = Pick<RecordCursor, 'key' | 'value' | 'headerCount' | 'headers'>
 
-export interface FilterTexts {
-  /** The text to find in the key, the value or a header. */
-  readonly search?: string | undefined
-  readonly key?: string | undefined
-  readonly value?: string | undefined
-  readonly header?: string | undefined
-  /** The text that must equal the whole key. */
-  readonly exactKey?: string | undefined
-  /** Filters on JSON fields, for example `customer.id=17` or `amount>=100`. */
-  readonly fields?: readonly string[]
+/** A record must match each condition, except that one of the exact keys suffices. */
+export interface Conditions {
+  /** The texts to find in the key, the value or a header. */
+  readonly search?: readonly string[] | undefined
+  readonly key?: readonly string[] | undefined
+  readonly value?: readonly string[] | undefined
+  readonly header?: readonly string[] | undefined
+  readonly exactKey?: readonly string[] | undefined
+  /** Filters on JSON fields, for example `customer.id=17` or `amount>=100 status!=NEW`. */
+  readonly fields?: readonly string[] | undefined
+  /** The first timestamp that matches, and the first that does not. */
+  readonly sinceMs?: number | undefined
+  readonly beforeMs?: number | undefined
 }
 
 const PATH_NAMES_MAX = 50
@@ -39,47 +42,68 @@ interface Field {
   readonly comparison: { readonly path: readonly string[]; readonly test: Comparison } | null
 }
 
-export class RecordFilter {
-  readonly #search: SearchTerm | null
-  readonly #key: SearchTerm | null
-  readonly #value: SearchTerm | null
-  readonly #header: SearchTerm | null
-  readonly #exactKey: SearchTerm | null
-  readonly #fields: readonly Field[]
-  readonly #texts: readonly SearchTerm[]
+/** A record matches if it has all fields of one of the lists. */
+type Alternatives = readonly (readonly Field[])[]
 
-  /** Throws RangeError if a field has no value. */
-  constructor(texts: FilterTexts) {
-    this.#search = searchTermOf(texts.search)
-    this.#key = searchTermOf(texts.key)
-    this.#value = searchTermOf(texts.value)
-    this.#header = searchTermOf(texts.header)
-    this.#exactKey = texts.exactKey === undefined ? null : new SearchTerm(texts.exactKey)
-    this.#fields = (texts.fields ?? []).map(fieldOf)
-    const all = [this.#search, this.#key, this.#value, this.#header, this.#exactKey]
-    this.#texts = all.filter((text) => text !== null)
+export class RecordFilter {
+  readonly #search: readonly SearchTerm[]
+  readonly #key: readonly SearchTerm[]
+  readonly #value: readonly SearchTerm[]
+  readonly #header: readonly SearchTerm[]
+  readonly #exactKeys: readonly SearchTerm[]
+  readonly #fields: readonly Alternatives[]
+  readonly #texts: readonly SearchTerm[]
+  readonly #sinceMs: number
+  readonly #beforeMs: number
+
+  /** Throws RangeError if a field has no value, or the times are in the wrong order. */
+  constructor(conditions: Conditions) {
+    this.#search = searchTermsOf(conditions.search)
+    this.#key = searchTermsOf(conditions.key)
+    this.#value = searchTermsOf(conditions.value)
+    this.#header = searchTermsOf(conditions.header)
+    this.#exactKeys = (conditions.exactKey ?? []).map((text) => new SearchTerm(text))
+    this.#fields = (conditions.fields ?? []).map(alternativesOf)
+    this.#texts = [...this.#search, ...this.#key, ...this.#value, ...this.#header]
+    this.#sinceMs = conditions.sinceMs ?? Number.NEGATIVE_INFINITY
+    this.#beforeMs = conditions.beforeMs ?? Number.POSITIVE_INFINITY
+    if (this.#sinceMs > this.#beforeMs) throw new RangeError('The start time must not be later than the end time')
   }
 
-  /** Whether every record matches. */
+  /** Whether the content of every record matches. */
   get isEmpty(): boolean {
-    return this.#texts.length === 0 && this.#fields.length === 0
+    return this.#texts.length + this.#exactKeys.length + this.#fields.length === 0
+  }
+
+  /** Producers set the timestamps, so no range of offsets can stand for a range of times. */
+  matchesTime(timestampMs: number): boolean {
+    return timestampMs >= this.#sinceMs && timestampMs < this.#beforeMs
   }
 
   /** Returns false if none of these uncompressed records can match. */
   admits(section: Buffer): boolean {
+    const mayBeIn = (text: SearchTerm): boolean => text.mayBeIn(section)
     return (
-      this.#texts.every((text) => text.mayBeIn(section)) &&
-      this.#fields.every(({ equality, comparison }) => comparison !== null || mayHave(section, equality!.wanted))
+      this.#texts.every(mayBeIn) &&
+      (this.#exactKeys.length === 0 || this.#exactKeys.some(mayBeIn)) &&
+      this.#hasFields(({ equality, comparison }) => comparison !== null || mayHave(section, equality!.wanted))
     )
   }
 
+  /** Whether the content matches. */
   matches(record: FilteredRecord): boolean {
-    if (this.#exactKey !== null && !this.#exactKey.equals(record.key())) return false
-    if (this.#key !== null && !this.#key.isIn(record.key())) return false
-    if (this.#value !== null && !this.#value.isIn(record.value())) return false
-    if (this.#header !== null && !inHeaders(record, this.#header)) return false
-    if (this.#search !== null && !anywhere(record, this.#search)) return false
-    return this.#fields.every((field) => hasField(record.value(), field))
+    return (
+      (this.#exactKeys.length === 0 || this.#exactKeys.some((text) => text.equals(record.key()))) &&
+      this.#key.every((text) => text.isIn(record.key())) &&
+      this.#value.every((text) => text.isIn(record.value())) &&
+      this.#header.every((text) => inHeaders(record, text)) &&
+      this.#search.every((text) => anywhere(record, text)) &&
+      this.#hasFields((field) => hasField(record.value(), field))
+    )
+  }
+
+  #hasFields(has: (field: Field) => boolean): boolean {
+    return this.#fields.every((alternatives) => alternatives.some((fields) => fields.every(has)))
   }
 }
 
@@ -87,8 +111,17 @@ export function filtered({ key, value, headers }: Pick<ConsumerRecord, 'key' | '
   return { key: () => key, value: () => value, headerCount: headers.length, headers: () => [...headers] }
 }
 
-function searchTermOf(text: string | undefined): SearchTerm | null {
-  return text === undefined || text === '' ? null : new SearchTerm(text)
+function searchTermsOf(texts: readonly string[] = []): SearchTerm[] {
+  return texts.filter((text) => text !== '').map((text) => new SearchTerm(text))
+}
+
+/** `a=1 b<2` has two conditions, and also finds the value `1 b<2`, so that every value can be searched as written. */
+function alternativesOf(text: string): Alternatives {
+  const whole = fieldOf(text)
+  const alternatives = conditionsIn(text)
+  if (alternatives.flat().length === 1) return [[whole]]
+  const asWritten = whole.equality === null ? [] : [[{ ...whole, comparison: null }]]
+  return [...alternatives.map((conditions) => conditions.map(fieldOf)), ...asWritten]
 }
 
 function fieldOf(text: string): Field {

@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { truncatedText } from '@ottla/base'
+import { originalOf } from '@ottla/client/consumer'
 import { RecordCursor } from '@ottla/protocol/records'
 import { ByteReader, FormatError, readSchema, schemaHeader } from '@ottla/schemas'
 import { mayBeConnectJson, mayBeMessagePack, messagePackJson, plainText } from '@ottla/schemas/display'
@@ -106,6 +107,7 @@ export class RecordReader {
     const shownHeaders = headers.slice(0, shownCountOf(headers, isWhole))
     const moreHeaders = headers.length - shownHeaders.length
     const shownValue = this.#content(value, { ...shown, part: 'value', isNamed })
+    const rowHeaders = shownHeaders.map((header) => ({ name: header.key, value: this.#header(header, bytesMax) }))
     return {
       type: 'record',
       partition,
@@ -113,7 +115,8 @@ export class RecordReader {
       timestampMs,
       key: this.#content(key, { ...shown, part: 'key' }),
       value: shownValue,
-      headers: shownHeaders.map((header) => ({ name: header.key, value: this.#header(header, bytesMax) })),
+      headers: rowHeaders,
+      ...originOf(record, rowHeaders),
       ...(moreHeaders === 0 ? {} : { moreHeaders }),
       ...(transaction === undefined ? {} : { transaction }),
       ...(columns.length > 0 && shownValue.cut ? { columns: this.#columns(value, record, columns) } : {}),
@@ -287,6 +290,17 @@ export class RecordReader {
       return asJson() ?? (mayBeLong ? null : { ...unreadable('other-schema', reason), ...idField })
     }
   }
+}
+
+/** Says where a dead letter came from, unless that is in a header that is omitted or masked. */
+function originOf(record: ReadRecord, shown: RecordRow['headers']): Pick<RecordRow, 'origin'> {
+  const original = shown.length === record.headers.length ? originalOf(record) : null
+  if (original === null) return {}
+  const own = new Set(original.record.headers)
+  const addedHeaders = record.headers.flatMap((header, index) => (own.has(header) ? [] : [index]))
+  const isHidden = ({ name, value }: (typeof shown)[number]) => value.masked && name.endsWith('-original-topic')
+  if (shown.some(isHidden)) return {}
+  return { origin: { topic: original.topic, partition: original.record.partition, addedHeaders } }
 }
 
 /** Returns the display text of a JSON value. A string is displayed without its quotes. */

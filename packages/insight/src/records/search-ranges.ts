@@ -66,24 +66,43 @@ function base36(value: number): string {
   return value.toString(36)
 }
 
-export type From = 'newest' | 'oldest' | { readonly timeMs: number } | { readonly offset: number }
+export type Bound = { readonly timeMs: number } | { readonly offset: number }
+export type From = 'newest' | 'oldest' | Bound
 
 /** Parses a start position: `newest`, `oldest`, `time:MS` or `offset:N`. Throws RangeError. */
 export function fromOf(text: string): From {
-  if (text === 'newest' || text === 'oldest') return text
+  const from = text === 'newest' || text === 'oldest' ? text : boundOf(text)
+  if (from !== null) return from
+  throw new RangeError(`Invalid start position "${text}": expected newest, oldest, time:MS or offset:N`)
+}
+
+/** Parses an exclusive end position: `time:MS` or `offset:N`. Throws RangeError. */
+export function untilOf(text: string): Bound {
+  const until = boundOf(text)
+  if (until !== null) return until
+  throw new RangeError(`Invalid end position "${text}": expected time:MS or offset:N`)
+}
+
+function boundOf(text: string): Bound | null {
   const [, kind, number] = /^(time|offset):(\d{1,16})$/.exec(text) ?? []
-  if (number === undefined)
-    throw new RangeError(`Invalid start position "${text}": expected newest, oldest, time:MS or offset:N`)
+  if (number === undefined) return null
   return kind === 'time' ? { timeMs: Number(number) } : { offset: Number(number) }
 }
 
+interface PlanRequest {
+  readonly partitions: readonly number[]
+  readonly from: From
+  /** An end time does not shorten the ranges, because a later record may have an earlier timestamp. */
+  readonly until?: Bound | undefined
+  readonly signal?: AbortSignal
+}
+
 /** Computes the offset ranges to search. Records that arrive after the end offsets are looked up are not included. */
-export async function planOf(
-  client: Client,
-  topic: string,
-  request: { readonly partitions: readonly number[]; readonly from: From; readonly signal?: AbortSignal },
-): Promise<SearchPlan> {
-  const { partitions, from, signal } = request
+export async function planOf(client: Client, topic: string, request: PlanRequest): Promise<SearchPlan> {
+  const { partitions, from, until, signal } = request
+  const endMax = until !== undefined && 'offset' in until ? until.offset : Number.POSITIVE_INFINITY
+  if (typeof from === 'object' && 'offset' in from && from.offset > endMax)
+    throw new RangeError('The start offset must not be greater than the end offset')
   const offsetsAt = async (at: OffsetSpec) =>
     await listOffsets(
       client,
@@ -96,7 +115,7 @@ export async function planOf(
     typeof from === 'object' && 'timeMs' in from ? offsetsAt({ timestampMs: from.timeMs }) : null,
   ])
   const ranges = partitions.map((partition, i) => {
-    const [first, end] = [starts[i]!.offset, ends[i]!.offset]
+    const [first, end] = [starts[i]!.offset, Math.min(ends[i]!.offset, endMax)]
     // If there is no record at or after the timestamp, start at the end offset.
     const byTime = found === null ? first : found[i]!.offset < 0 ? end : found[i]!.offset
     const wanted = typeof from === 'object' && 'offset' in from ? from.offset : byTime

@@ -210,13 +210,13 @@ export class Search {
       const turn = this.#share.next()
       if (turn !== null) await turn
       const offset = baseOffset + cursor.offsetDelta
-      if (offset < from || !scan.wants(offset)) continue
+      const timestampMs = fixedMs ?? baseTimestampMs + cursor.timestampDelta
+      if (offset < from || !scan.wants(offset) || !filter.matchesTime(timestampMs)) continue
       if (!filter.isEmpty) {
         const loading = reader.loading(cursor, topic)
         if (loading !== null) await loading
         if (!filter.matches(reader.searched(cursor, topic))) continue
       }
-      const timestampMs = fixedMs ?? baseTimestampMs + cursor.timestampDelta
       const [key, value, headers] = [cursor.key(), cursor.value(), cursor.headers()]
       scan.add(await this.#foundRecord({ topic, partition, offset, timestampMs, key, value, headers, ...transaction }))
     }
@@ -274,7 +274,7 @@ function bytesOf({ key, value, headers }: ReadRecord): number {
   )
 }
 
-function sectionOf(batch: FetchedBatch): Buffer {
+export function sectionOf(batch: FetchedBatch): Buffer {
   try {
     return recordsSection(batch.bytes)
   } catch (error) {

@@ -61,9 +61,10 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
 
 /** The record from which a dead letter was made, with its topic and the group that failed on it. */
 export interface OriginalRecord {
-  readonly group: string
+  /** Null if the dead letter names none, as those of older versions of Spring. */
+  readonly group: string | null
   readonly topic: string
-  readonly record: ProducerRecord & { readonly partition: number }
+  readonly record: Pick<ConsumerRecord, 'partition' | 'key' | 'value' | 'headers'>
 }
 
 /** Removes the headers that the latest `deadLetterOf` has added. Returns null if the record lacks a valid origin. */
@@ -72,10 +73,10 @@ export function originalOf({ key, value, headers }: ConsumerRecord): OriginalRec
   const [group, topic, partition] = ['consumer-group', 'topic', 'partition'].map(
     (name) => latest.get(`${PREFIX}original-${name}`)?.value,
   )
-  if (group == null || topic == null || partition?.length !== 4) return null
+  if (topic == null || partition?.length !== 4) return null
   const own = headers.filter((one) => latest.get(one.key) !== one)
   return {
-    group: String(group),
+    group: group?.toString() ?? null,
     topic: String(topic),
     record: { partition: partition.readInt32BE(), key, value, headers: own },
   }

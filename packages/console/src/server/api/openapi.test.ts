@@ -7,6 +7,8 @@ import { TestConsole } from '../../testing/console-fixture.ts'
 import { openApi } from './openapi.ts'
 import { ROUTES } from './router.ts'
 
+const DOWNLOAD = 'the-id-of-a-download'
+
 type Schema = Readonly<Record<string, unknown>>
 type Schemas = Readonly<Record<string, Schema>>
 
@@ -113,6 +115,7 @@ test('the responses match the schemas of the OpenAPI document', async () => {
   const headers = [{ name: 'trace', value: { base64: 'AP8=' } }]
   await console.get('/topics/orders/records', { body: { key: { text: 'a' }, value: { text: '{}' }, headers } })
   await console.get('/groups/billing/offsets', { body: { topic: 'orders', to: { at: 'start' } } })
+  await console.get(`/topics/orders/records/download?id=${DOWNLOAD}`)
   const { paths, components } = await console.get<Description>('/openapi.json')
   const examples: Readonly<Record<string, string>> = {
     '{name}': 'orders',
@@ -126,7 +129,8 @@ test('the responses match the schemas of the OpenAPI document', async () => {
     if (method !== 'GET' || gives === undefined) continue
     // A queue has the same name as its topic.
     const named = path.startsWith('/groups/') && !path.endsWith('/jobs') ? path.replace('{name}', 'billing') : path
-    const place = named.replace(/\{\w+\}/g, (part) => examples[part] ?? part)
+    const own = path.includes('/downloads/') ? named.replace('{id}', DOWNLOAD) : named
+    const place = own.replace(/\{\w+\}/g, (part) => examples[part] ?? part)
     const { status, text } = await console.request(`/api/v1${place}?name=orders&name=billing&before=0`)
     assert.equal(status, 200, `${place}: ${text}`)
     const { content } = (

@@ -11,6 +11,8 @@ import { API, ROUTES } from './router.ts'
 const TABLE = new PermissionTable('Console')
 const SCHEMA = { type: 'AVRO', schema: '"int"' }
 const OFFSETS = { topic: 't', to: { at: 'start' } }
+const RESEND = { to: 'target', again: true }
+const DOWNLOAD = 'the-id-of-a-download'
 const ACL = { add: { principal: 'User:eve', allow: ['read'], topic: ['t'] } }
 
 const REQUESTS: Readonly<Record<string, Omit<RouteRequest, 'line'> & { readonly query?: string }>> = {
@@ -20,6 +22,8 @@ const REQUESTS: Readonly<Record<string, Omit<RouteRequest, 'line'> & { readonly 
   'GET /topics/{name}/deletions': { query: 'before=1' },
   'GET /topics/{name}/records': { denial: /"found":0.*TOPIC_AUTHORIZATION_FAILED/ },
   'POST /topics/{name}/records': { body: { key: null, value: { text: 'v' } } },
+  'POST /topics/{name}/records/resend-plan': { body: RESEND },
+  'POST /topics/{name}/records/resend': { body: RESEND },
   'POST /topics/{name}/partitions': { body: { total: 2 } },
   'PATCH /topics/{name}/settings': { body: { 'retention.ms': '-1' } },
   'POST /topics/{name}/deletions': { body: { plan: [{ partition: 0, start: 0, end: 3, before: 1 }] } },
@@ -51,6 +55,7 @@ function lineOf(route: string, query = ''): string {
   const line = route
     .replace('{name}', name)
     .replace('{partition}', '0')
+    .replace('downloads/{id}', `downloads/${DOWNLOAD}`)
     .replace(/\{\w+\}/g, '1')
   return `${line.replace(' ', ` ${API}`)}?${query}`
 }
@@ -65,6 +70,8 @@ test('each route of the console needs the permissions in the table, and no other
   const { admin, ok } = fixture
   await using producer = new Producer(admin)
   await producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }])
+  await createTopics(admin, [{ name: 'target' }])
+  await ok(lineOf('GET /topics/{name}/records/download', `id=${DOWNLOAD}`))
   await ok(lineOf('POST /groups/{name}/offsets'), OFFSETS)
   await ok(lineOf('POST /subjects/{name}/versions'), SCHEMA)
   const closing = new AbortController()

@@ -9,6 +9,8 @@ import type { ApiCall, ApiContext, Route } from './route.ts'
 
 /** Every route below this path reads or sends records. */
 const RECORDS = '/topics/{name}/records'
+/** It reads the topic in its path, and writes others. */
+export const RESEND = `${RECORDS}/resend`
 const RETRY_JOBS = '/groups/{name}/jobs/retry'
 /** A live view is recorded again after this time. */
 const STREAM_INTERVAL_MS = 60_000
@@ -27,11 +29,31 @@ export function handleAudited(route: Route, call: ApiCall, context: ApiContext):
   return Symbol.asyncIterator in result ? streamed(result, access, audited) : awaited(result, access, audited)
 }
 
+/** Records a write to each topic that a step of a resend has sent to, or tried to. */
+export async function auditResend(
+  sending: Promise<void>,
+  { recordAccess, topics }: Pick<ApiContext, 'recordAccess'> & { readonly topics: ReadonlyMap<string, unknown> },
+): Promise<void> {
+  let status: 'success' | 'unknown' = 'unknown'
+  try {
+    await sending
+    status = 'success'
+  } finally {
+    for (const name of topics.keys())
+      await recordAccess?.({
+        operation: `POST ${RESEND}`,
+        activity: 'write',
+        resource: { type: 'topic', name },
+        status,
+      })
+  }
+}
+
 function accessOf({ method, path, changes }: Route, { part }: ApiCall): Access | null {
   const operation = `${method} ${path}`
   if (path === RETRY_JOBS) return { operation, activity: 'update', resource: { type: 'group', name: part('name') } }
   if (!path.startsWith(RECORDS)) return null
-  const activity = method === 'GET' || changes === false ? 'read' : 'write'
+  const activity = method === 'GET' || changes === false || path === RESEND ? 'read' : 'write'
   return { operation, activity, resource: { type: 'topic', name: part('name') } }
 }
 

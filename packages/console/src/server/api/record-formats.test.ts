@@ -8,7 +8,6 @@ import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { type MaskRules, RecordReader, Schemas } from '@ottla/insight/records'
 import type { Content, RecordLine, RecordRow } from '../../api.ts'
 import { canSendAgain } from '../../pages/send-record.ts'
-import { isTruncated } from '../../pages/whole-records.ts'
 import { TestConsole } from '../../testing/console-fixture.ts'
 
 const USER = {
@@ -256,7 +255,7 @@ test('truncates a list of thousands of headers, and reports the number omitted',
   }
   const many = Array.from({ length: 5_000 }, (_, i) => ({ key: `h${i}`, value: 'x' }))
   const listed = await rowOf(many)
-  assert.deepEqual([listed.headers.length, listed.moreHeaders, isTruncated(listed)], [100, 4_900, true])
+  assert.deepEqual([listed.headers.length, listed.moreHeaders], [100, 4_900])
   const whole = await rowOf(many, { isWhole: true })
   assert.deepEqual([whole.headers.length, whole.moreHeaders], [5_000, undefined])
   const named = await rowOf([many[0]!, { key: 'n'.repeat(100_000), value: 'x' }, many[1]!])

@@ -1,51 +1,39 @@
-/** The routes for the records of a topic: search, get and produce. */
+/** The routes for the records of a topic: search, download, get, produce and resend. */
 
 import type { Client } from '@ottla/client'
-import { describeTopics } from '@ottla/client/admin'
-import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import {
-  AFTER_STABLE,
-  BEFORE_STABLE,
-  cursorLengthMax,
   cursorOf,
-  fromOf,
   liveLines,
+  matchesOf,
   pathOf,
   planFrom,
-  planOf,
   planOfCursor,
+  type ReadRecord,
   RecordFilter,
   Search,
   type SearchOptions,
   type SearchPlan,
-  stableOffsets,
-  transactionOf,
-  withReadTimeout,
 } from '@ottla/insight/records'
 import { partitionForKey } from '@ottla/protocol/records'
-import { authorizeTopic, HttpError, orThrow } from '@ottla/service'
-import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
+import { authorizeTopic, HttpError } from '@ottla/service'
+import type { RecordLine, RecordPlace, SearchEnd } from '../../api.ts'
+import { download } from '../record-downloads.ts'
 import { encodeJson } from '../record-encoding.ts'
+import { FILE_QUERY, fileFormatOf } from '../record-files.ts'
+import { fewOf, partitionsOf, RECORD_QUERY, recordQueryOf } from '../record-query.ts'
+import { resendEdited, resendStep } from '../record-resends.ts'
+import { RESEND } from './record-audit.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
 const LIMIT_DEFAULT = 50
 const LIMIT_MAX = 1_000
-const FIELDS_MAX = 50
 /** How long to wait for a topic's metadata, because a new topic takes a moment to reach all brokers. */
 const TOPIC_MS_MAX = 1_000
 
 /** The query parameters of both search routes. */
 const SEARCH_QUERY = {
-  from: 'newest (default), oldest, time:MS or offset:N',
-  partition: 'A partition; may be repeated. Default: all',
-  search: 'Text to find in the key, the value or a header',
-  key: 'Text to find in the key',
-  value: 'Text to find in the value',
-  header: 'Text to find in the name or the value of a header',
-  field:
-    'A field of a JSON value, for example customer.id=17, or a comparison such as amount>=100 or status!=NEW; may be repeated',
-  exactKey: 'The exact key',
+  ...RECORD_QUERY,
   column: 'The path of a JSON field to return for each record, even if the value is truncated; may be repeated',
   limit: `The maximum number of records. Default: ${LIMIT_DEFAULT}; at most ${LIMIT_MAX}`,
 }
@@ -54,6 +42,15 @@ const SEARCH_QUERY = {
 const CURSOR_BYTES_MAX = 4 * 1024 * 1024
 /** Fits the largest record that the producer sends, even if each byte is escaped. */
 const NEW_RECORD_BYTES_MAX = 8 * 1024 * 1024
+
+const RESEND_STEP = {
+  method: 'POST',
+  query: RECORD_QUERY,
+  takes: 'Resend',
+  bodyBytesMax: CURSOR_BYTES_MAX,
+  authorize: (topic, client) => authorizeTopic(client, { topic, operation: 'read' }),
+  gives: 'ResendStep',
+} as const satisfies Partial<Route>
 
 export const RECORD_ROUTES: readonly Route[] = [
   {
@@ -83,6 +80,45 @@ export const RECORD_ROUTES: readonly Route[] = [
   },
   {
     method: 'GET',
+    path: '/topics/{name}/records/download',
+    summary: 'Download all matches of a search as a file, by partition and offset',
+    query: { ...RECORD_QUERY, ...FILE_QUERY, id: 'A random text, by which to follow or cancel the download' },
+    fileHeaders: ({ part, query }) => {
+      const { mediaType, extension } = fileFormatOf(query)
+      const name = `${encodeURIComponent(part('name'))}.${extension}`
+      return { 'content-type': mediaType, 'content-disposition': `attachment; filename="${name}"` }
+    },
+    handle: download,
+  },
+  {
+    method: 'GET',
+    path: '/topics/{name}/downloads/{id}',
+    summary: 'Get the progress of a download',
+    gives: 'DownloadProgress',
+    handle: async ({ part }, { downloads }) => downloads.get(part('id')).progress,
+  },
+  {
+    method: 'DELETE',
+    path: '/topics/{name}/downloads/{id}',
+    summary: 'Cancel a download',
+    changes: false,
+    handle: async ({ part }, { downloads }) => downloads.cancel(part('id')),
+  },
+  {
+    ...RESEND_STEP,
+    path: '/topics/{name}/records/resend-plan',
+    summary: 'Count what a resend would send. Repeat it with its cursor until that is null. Changes nothing',
+    changes: false,
+    handle: (call, context) => resendStep(call, { ...context, dryRun: true }),
+  },
+  {
+    ...RESEND_STEP,
+    path: RESEND,
+    summary: 'Resend the next matches of a search, each once. Repeat it with its cursor until that is null',
+    handle: (call, context) => resendStep(call, { ...context, dryRun: false }),
+  },
+  {
+    method: 'GET',
     path: '/topics/{name}/records/{partition}/{offset}',
     summary: 'Get one record, untruncated',
     gives: 'RecordRow',
@@ -91,7 +127,8 @@ export const RECORD_ROUTES: readonly Route[] = [
       await context.opening.acquire()
       try {
         context.signal.throwIfAborted()
-        return await readOne(context, { topic: part('name'), partition, offset })
+        const record = await readOne(context, { topic: part('name'), partition, offset })
+        return await context.reader.rowOf(record, { isWhole: true })
       } finally {
         context.opening.release()
       }
@@ -110,64 +147,26 @@ export const RECORD_ROUTES: readonly Route[] = [
 ]
 
 async function* searchLines(
-  { part, query }: ApiCall,
-  { client, signal, reader }: ApiContext,
-  cursor: string | undefined = query.get('cursor') ?? undefined,
+  call: ApiCall,
+  context: ApiContext,
+  cursor: string | undefined = call.query.get('cursor') ?? undefined,
 ): AsyncGenerator<string, void, void> {
-  const topic = part('name')
-  const text = (name: string): string | undefined => query.get(name) ?? undefined
-  const filter = new RecordFilter({
-    search: text('search'),
-    key: text('key'),
-    value: text('value'),
-    header: text('header'),
-    exactKey: text('exactKey'),
-    fields: fewOf(query, 'field'),
-  })
-  const all = await ledPartitions(client, topic)
-  if (cursor !== undefined && cursor.length > cursorLengthMax(all.count))
-    throw new HttpError(400, `The cursor covers more partitions than topic "${topic}" has`)
-  const requested = [...new Set(query.getAll('partition').map((one) => wholeOf(one, 'The partition')))]
-  const partitions = requested.length === 0 ? all.led : requested
+  const { query } = call
+  const { client, signal, reader } = context
+  const { topic, filter, partitions, partitionCount, plan } = await recordQueryOf(call, context)
   const columns = fewOf(query, 'column')
   for (const path of columns) pathOf(path)
   if (query.get('live') === 'true')
     return yield* written(liveLines(client, { topic, partitions, filter, reader, columns, signal }))
-  const plan =
-    cursor === undefined
-      ? await planOf(client, topic, { partitions, from: fromOf(text('from') ?? 'newest'), signal })
-      : await planFrom(client, topic, { ...planOfCursor(cursor), signal })
-  const limit = Math.min(LIMIT_MAX, Math.max(1, wholeOf(text('limit') ?? String(LIMIT_DEFAULT), 'The limit')))
-  const exactKey = text('exactKey')
-  const options = { topic, plan, filter, limit, reader, columns, signal }
-  const isByKey = exactKey !== undefined && cursor === undefined && requested.length === 0
+  const limit = Math.min(LIMIT_MAX, Math.max(1, wholeOf(query.get('limit') ?? String(LIMIT_DEFAULT), 'The limit')))
+  const options = { topic, plan: await plan(cursor), filter, limit, reader, columns, signal }
+  const keys = query.getAll('exactKey')
+  const isByKey = keys.length === 1 && cursor === undefined && !query.has('partition')
   yield* written(
-    isByKey ? searchByKey(client, options, partitionForKey(Buffer.from(exactKey), all.count)) : found(client, options),
+    isByKey
+      ? searchByKey(client, options, partitionForKey(Buffer.from(keys[0]!), partitionCount))
+      : found(client, options),
   )
-}
-
-/**
- * Returns the values of a repeated parameter. The number of values is limited, because every record is scanned once per
- * value.
- */
-function fewOf(query: URLSearchParams, name: string): string[] {
-  const all = query.getAll(name)
-  if (all.length > FIELDS_MAX) throw new HttpError(400, `"${name}" may be specified at most ${FIELDS_MAX} times`)
-  return all
-}
-
-/**
- * Returns the partitions that have a leader, and the total partition count. Leaderless partitions cannot be read, and
- * must not block the search.
- */
-async function ledPartitions(client: Client, name: string): Promise<{ led: number[]; count: number }> {
-  const [topic] = await describeTopics(client, [name])
-  orThrow(topic)
-  const { partitions } = topic!
-  return {
-    led: partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition),
-    count: partitions.length,
-  }
 }
 
 /**
@@ -224,22 +223,14 @@ async function* written(lines: AsyncIterable<RecordLine>): AsyncGenerator<string
 async function readOne(
   { client, signal, reader }: ApiContext,
   { topic, partition, offset }: { topic: string; partition: number; offset: number },
-): Promise<RecordRow> {
+): Promise<ReadRecord> {
   // Check first that the partition exists. The client would wait for an unknown topic or partition to appear, but a
   // record link refers to a partition that should already exist.
-  const { count } = await ledPartitions(client, topic)
-  const partitions = partition < count ? [partition] : []
-  const [end] = (await planOf(client, topic, { partitions, from: 'oldest', signal })).ranges
-  if (end !== undefined && offset >= end.start && offset < end.end) {
-    const stable = (await stableOffsets(client, topic, [partition])).get(partition)!
-    const assignments = [{ topic, partition, from: offset, until: offset + 1 }]
-    const options = { assignments, onOutOfRange: 'end', ...(offset < stable ? BEFORE_STABLE : AFTER_STABLE) } as const
-    await using consumer = await AssignedConsumer.open(client, options, { signal })
-    for await (const batch of withReadTimeout(consumer, { signal })) {
-      const [record] = batch.records()
-      if (record !== undefined)
-        return await reader.rowOf({ ...record, ...transactionOf(batch, stable) }, { isWhole: true })
-    }
+  if (partition < (await partitionsOf(client, topic)).length) {
+    const wanted = { newestFirst: false, ranges: [{ partition, start: offset, end: offset + 1 }], signal }
+    const { ranges } = await planFrom(client, topic, wanted)
+    for await (const { record } of matchesOf(client, { topic, ranges, filter: new RecordFilter({}), reader, signal }))
+      if (record !== null) return record
   }
   throw new HttpError(404, `Partition ${partition} of "${topic}" has no record at offset ${offset}`)
 }
@@ -276,9 +267,19 @@ async function send(context: ApiContext, topic: string, body: Readonly<Record<st
   // Check that the topic exists. Otherwise the producer would auto-create it, and a mistyped name would send the record
   // to a new topic unnoticed.
   await client.metadata.find(topic, { timeoutMs: TOPIC_MS_MAX, autoCreate: false })
+  if (body['replaces'] !== undefined)
+    return await resendEdited(context, { source: await readOne(context, sourceOf(body['replaces'])), topic, record })
   await using producer = new Producer(client)
   const position = await producer.send(topic, record)
   return { partition: position.partition, offset: position.offset }
+}
+
+function sourceOf(value: unknown): { topic: string; partition: number; offset: number } {
+  const given = objectOf(value)
+  const [partition, offset] = ['partition', 'offset'].map((name) =>
+    wholeOf(String(given[name]), `The ${name} in "replaces"`),
+  )
+  return { topic: textIn(given, 'topic'), partition: partition!, offset: offset! }
 }
 
 function bytesOf(value: unknown, what: string): Buffer | null {

@@ -3,8 +3,10 @@ import { isObject, type Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { ClusterMemory } from '@ottla/insight/cluster'
 import { type BeginChanges, type Caller, HttpError, type ServiceContext } from '@ottla/service'
+import type { KnownDownloads } from '../known-downloads.ts'
 import type { PlanRunner } from '../plan-runner.ts'
 import type { CallerRegistry } from '../registry-source.ts'
+import type { Turns } from '../turns.ts'
 
 export interface ApiContext extends CallerRegistry {
   /** A client that is authenticated as the caller, so that the brokers authorize each operation. */
@@ -12,6 +14,9 @@ export interface ApiContext extends CallerRegistry {
   readonly backgroundClient: Caller['backgroundClient']
   /** All callers share it. */
   readonly plans: PlanRunner
+  readonly downloads: KnownDownloads
+  /** By source topic. Two resends of the same records would abort each other's transactions. */
+  readonly resends: Turns
   readonly memory: ClusterMemory
   readonly user: string | null
   readonly signedInAs: string | null
@@ -55,6 +60,8 @@ export interface Route {
   readonly authorize?: (name: string, client: Client) => Promise<unknown>
   /** Set to false for a POST route that is read-only. */
   readonly changes?: false
+  /** The headers of a stream that is a file, and not JSON Lines. */
+  readonly fileHeaders?: (call: ApiCall) => Readonly<Record<string, string>>
   /** Resolves with the value to send as JSON, undefined for no body, or a stream of lines for JSON Lines. */
   readonly handle: (call: ApiCall, context: ApiContext) => Promise<unknown> | AsyncIterable<string>
 }

@@ -6,9 +6,11 @@ import { Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { ClusterMemory } from '@ottla/insight/cluster'
 import { HttpError, type ServiceContext, streamResponse } from '@ottla/service'
+import { KnownDownloads } from '../known-downloads.ts'
 import { PlanRunner } from '../plan-runner.ts'
 import type { RegistrySource } from '../registry-source.ts'
 import type { SharedChanges } from '../shared-changes.ts'
+import { Turns } from '../turns.ts'
 import { ACCESS_ROUTES } from './access-routes.ts'
 import { ACL_ROUTES } from './acl-routes.ts'
 import { AUDIT_ROUTES } from './audit-routes.ts'
@@ -67,6 +69,8 @@ export function addApi(
 ): void {
   const opening = new Semaphore({ permitsMax: OPENED_RECORDS_MAX })
   const plans = new PlanRunner()
+  const downloads = new KnownDownloads()
+  const resends = new Turns()
   // The cache is keyed by client. Each user has a separate client, so no user sees data that was cached for another.
   const memories = new WeakMap<Client, ClusterMemory>()
   for (const [path, same] of Map.groupBy(ROUTES, (route) => route.path)) {
@@ -97,6 +101,8 @@ export function addApi(
         memory,
         opening,
         plans,
+        downloads,
+        resends,
       })
     })
   }
@@ -128,7 +134,11 @@ function routeFor(
 
 async function respond(route: Route, call: ApiCall, context: ApiContext): Promise<Response> {
   const result = handleAudited(route, call, context)
-  if (Symbol.asyncIterator in result) return await streamResponse(result, 'application/x-ndjson')
+  if (Symbol.asyncIterator in result) {
+    const response = await streamResponse(result, 'application/x-ndjson')
+    for (const [name, value] of Object.entries(route.fileHeaders?.(call) ?? {})) response.headers.set(name, value)
+    return response
+  }
   // Invalidate the cache even if the change fails, because it may have been applied partially or may be applied later.
   const value = await result.finally(() => {
     if (route.method !== 'GET') context.memory.forget()

@@ -1,0 +1,251 @@
+/** Tests the actions on all matches of a query: the download and the resend. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { Broker } from '@ottla/broker'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, listGroupOffsets } from '@ottla/client/admin'
+import { Producer, type ProducerRecord } from '@ottla/client/producer'
+import { readTopic, readValues } from '@ottla/client/testing/whole-topic.ts'
+import type { DownloadProgress, RecordLine, RecordRow, Resend, ResendStep } from '../../api.ts'
+import { TestConsole } from '../../testing/console-fixture.ts'
+
+const ID = 'a-random-download-id'
+const [JANUARY_MS, JULY_MS] = [Date.UTC(2026, 0, 1, 12), Date.UTC(2026, 6, 1, 12)]
+
+const stack = new AsyncDisposableStack()
+let [client, console, masking] = [] as unknown as [Client, TestConsole, TestConsole]
+before(async () => {
+  const settings = {
+    'offsets.topic.num.partitions': '1',
+    'transaction.state.log.num.partitions': '1',
+    'log.retention.ms': '-1',
+  }
+  const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0, settings }))
+  client = stack.use(await openClient({ bootstrap }))
+  console = stack.use(new TestConsole(bootstrap))
+  masking = stack.use(new TestConsole(bootstrap, { settings: { 'masked.fields': 'pin' } }))
+})
+after(() => stack.disposeAsync())
+
+async function fill(name: string, records: readonly ProducerRecord[] = [], partitions = 2): Promise<void> {
+  await createTopics(client, [{ name, partitions }])
+  await using producer = new Producer(client)
+  if (records.length > 0) await producer.sendBatch(name, records)
+}
+
+function numbered(count: number): ProducerRecord[] {
+  return Array.from({ length: count }, (_, n) => ({
+    partition: n % 2,
+    key: `k${n}`,
+    value: `{"n":${n},"third":${n % 3}}`,
+  }))
+}
+
+function letter(value: string, { topic = 'home', group = 'g' as string | null } = {}): ProducerRecord {
+  const origin = { topic, partition: Buffer.from([0, 0, 0, 1]), ...(group !== null && { 'consumer-group': group }) }
+  const added = Object.entries(origin).map(([name, text]) => ({ key: `kafka_dlt-original-${name}`, value: text }))
+  return { partition: 0, key: 'k', value, headers: [{ key: 'own', value: null }, ...added] }
+}
+
+async function file(topic: string, query: string, from = console): Promise<string> {
+  const { status, text } = await from.request(`/api/v1/topics/${topic}/records/download?id=${ID}&${query}`)
+  assert.equal(status, 200, text)
+  return text
+}
+
+async function downloaded(topic: string, query = ''): Promise<string[]> {
+  return (await file(topic, query))
+    .split('\n')
+    .slice(0, -1)
+    .map((line) => JSON.parse(line).value)
+}
+
+const progress = () => console.get<DownloadProgress>(`/topics/t/downloads/${ID}`)
+const step = (topic: string, query: string, body: Resend, from = console) =>
+  from.get<ResendStep>(`/topics/${topic}/records/resend?${query}`, { body })
+const plan = (topic: string, query: string, body: Resend) =>
+  console.get<ResendStep>(`/topics/${topic}/records/resend-plan?${query}`, { body })
+/** Includes aborted transactions, as most groups do. */
+const valuesOf = async (topic: string) => (await readValues(client, topic, { isolation: 'read_uncommitted' })).sort()
+
+test('the list, the download and the resend find the same records, even if timestamps are out of order', async () => {
+  const seconds = [5, 1, 9, 3, 7, 2, 4, 8]
+  await fill(
+    'times',
+    seconds.map((n) => ({ partition: 1, key: `k${n}`, value: `{"n":${n}}`, timestampMs: n * 1_000 })),
+  )
+  for (const [query, wanted] of Object.entries({
+    'from=time:3000': [5, 9, 3, 7, 4, 8],
+    'until=time:5000': [1, 3, 2, 4],
+    'from=time:3000&until=time:8000&field=n!=4': [5, 3, 7],
+    'from=offset:1&until=offset:3': [1, 9],
+    'field=n>2 n<8&search=k&search=7': [7],
+    'exactKey=k1&exactKey=k8': [1, 8],
+    'partition=0': [],
+  })) {
+    const values = wanted.map((n) => `{"n":${n}}`)
+    const lines = await console.lines<RecordLine>(`/topics/times/records?${query}&from=oldest`)
+    assert.deepEqual(
+      lines.flatMap((line) => (line.type === 'record' ? [line.value.text] : [])),
+      values,
+      query,
+    )
+    assert.deepEqual(await downloaded('times', query), values, query)
+    assert.equal((await plan('times', query, { to: 'times' })).sent, values.length, query)
+  }
+  for (const query of [
+    'until=newest',
+    'from=time:2&until=time:1',
+    'from=offset:2&until=offset:1',
+    'format=xml',
+    'format=csv&zone=Mars',
+    'id=1',
+  ])
+    assert.equal((await console.request(`/api/v1/topics/times/records/download?${query}`)).status, 400, query)
+})
+
+test('a download has whole records, and counts those of aborted and open transactions', async () => {
+  const long = 'x'.repeat(100_000)
+  await fill('whole', [{ partition: 0, value: long }])
+  await using producer = new Producer(client, { transactionalId: 'whole' })
+  const abort = producer.transaction(async (transaction) => {
+    await transaction.send('whole', { partition: 0, value: 'aborted' })
+    throw new Error('planted')
+  })
+  await assert.rejects(abort, /planted/)
+  await producer.transaction(async (transaction) => {
+    await transaction.send('whole', { partition: 0, value: 'open' })
+    await fill('whole', [{ partition: 0, value: Buffer.from([0xff]) }])
+    assert.deepEqual(await downloaded('whole'), [long, { base64: '/w==' }])
+    assert.deepEqual(await progress(), { state: 'done', share: 1, records: 2, leftOut: 2, changedCells: 0 })
+    await fill('whole-copy')
+    const { sent, leftOut } = await step('whole', '', { to: 'whole-copy' })
+    assert.deepEqual([sent, leftOut], [2, 2])
+  })
+})
+
+test('CSV keeps numbers, marks bytes and null, has the offset of each date, and counts the cells that it changes', async () => {
+  const headers = [
+    { key: 'a', value: null },
+    { key: 'b', value: '' },
+  ]
+  await fill('cells', [
+    { partition: 0, timestampMs: JANUARY_MS, key: '-42', value: Buffer.from('12e5', 'hex'), headers },
+    { partition: 0, timestampMs: JULY_MS, key: '=1+1', value: '0x12e5' },
+    { partition: 1, timestampMs: JULY_MS, key: null, value: '' },
+  ])
+  assert.deepEqual((await file('cells', 'format=csv&zone=Europe/Berlin')).split('\r\n'), [
+    '\ufeffpartition,offset,time,key,value,headers,key_format,value_format',
+    '0,0,2026-01-01T13:00:00.000+01:00,-42,0x12e5,"[{""key"":""a"",""value"":null},{""key"":""b"",""value"":""""}]",text,hex',
+    "0,1,2026-07-01T14:00:00.000+02:00,'=1+1,0x12e5,,text,text",
+    '1,0,2026-07-01T14:00:00.000+02:00,,"",,null,text',
+    '',
+  ])
+  assert.equal((await progress()).changedCells, 1)
+  assert.match(await file('cells', 'format=csv&zone=America/St_Johns'), /,2026-01-01T08:30:00.000-03:30,/)
+  const { contentType, headers: sent } = await console.rawRequest('/api/v1/topics/cells/records/download?format=csv')
+  assert.deepEqual(
+    [contentType, sent!['content-disposition']],
+    ['text/csv; charset=utf-8', 'attachment; filename="cells.csv"'],
+  )
+})
+
+test('a cancelled download breaks off and cannot be repeated, and a failed one says why', async () => {
+  await fill('large', numbered(5_000))
+  const path = '/api/v1/topics/large/records/download?id=a-cancelled-download'
+  const state = '/topics/large/downloads/a-cancelled-download'
+  const { body } = await console.rawRequest(path)
+  const { state: first, share } = await console.get<DownloadProgress>(state)
+  assert.ok(first === 'running' && share < 0.5)
+  await console.get(state, { method: 'DELETE' })
+  await assert.rejects(Array.fromAsync(body as AsyncIterable<Uint8Array>), /cancelled/)
+  assert.equal((await console.get<DownloadProgress>(state)).state, 'stopped')
+  assert.deepEqual(
+    [(await console.request(path)).status, (await console.request(`/api/v1${state}x`)).status],
+    [410, 404],
+  )
+  await assert.rejects(file('missing', ''))
+  assert.match(JSON.stringify(await progress()), /"failed".*"message":".*missing/)
+})
+
+test('a resend proceeds in steps, and repeats nothing when it starts over, overlaps another, or runs twice at once', async () => {
+  const records = numbered(1_800)
+  await fill('source', records)
+  await fill('copy')
+  const to = { to: 'copy' }
+  const first = await step('source', 'field=third=0', to)
+  assert.deepEqual(
+    [first.sent, first.targets, (await valuesOf('copy')).length],
+    [500, [{ topic: 'copy', records: 500 }], 500],
+  )
+  const second = await step('source', 'field=third=0', { ...to, cursor: first.cursor! })
+  assert.deepEqual([second.sent, second.alreadySent, second.cursor], [100, 0, null])
+  const { sent, alreadySent } = await plan('source', '', to)
+  assert.deepEqual([sent, alreadySent], [1_200, 600])
+  await Promise.all([1, 2, 3].map(() => step('source', '', to)))
+  assert.deepEqual(await valuesOf('copy'), records.map(({ value }) => value).sort())
+  for (const { key, partition } of await readTopic(client, 'copy'))
+    assert.equal(Number(`${key}`.slice(1)) % 2, partition)
+  const offsets = await listGroupOffsets(client, 'source.resent-to.copy')
+  assert.deepEqual(
+    offsets.map(({ metadata }) => metadata),
+    ['replayed 0-900', 'replayed 0-900'],
+  )
+  assert.equal((await step('source', 'exactKey=k7', { ...to, again: true })).sent, 1)
+})
+
+test('a resend to its own topic ends at the end that its plan saw, and another partition count goes by key', async () => {
+  await fill('loop', numbered(2))
+  const { start } = await plan('loop', '', { to: 'loop' })
+  for (const sent of [2, 0]) assert.equal((await step('loop', '', { to: 'loop', cursor: start! })).sent, sent)
+  await fill('single', [], 1)
+  assert.equal((await step('loop', '', { to: 'single' })).sent, 4)
+  for (const [body, status] of [
+    [{ to: 'typo' }, 404],
+    [{ to: 1 }, 400],
+    [{ again: 1 }, 400],
+  ] as const)
+    assert.equal((await console.request('/api/v1/topics/loop/records/resend', { body })).status, status)
+})
+
+test('dead letters return to their partitions without the added headers, and a corrected one is not sent again', async () => {
+  await fill('home', [], 3)
+  await fill('dead', [
+    letter('a'),
+    letter('broken'),
+    letter('c', { group: 'h' }),
+    letter('d', { group: null }),
+    { partition: 0, value: 'no letter' },
+  ])
+  const row = await console.get<RecordRow>('/topics/dead/records/0/1')
+  assert.deepEqual(row.origin, { topic: 'home', partition: 1, addedHeaders: [1, 2, 3] })
+  const body = { partition: 1, key: null, value: { text: 'b' }, replaces: { topic: 'dead', partition: 0, offset: 1 } }
+  assert.deepEqual(await console.get('/topics/home/records', { body }), { partition: 1, offset: 0 })
+  await assert.rejects(console.get('/topics/home/records', { body }), /409.*ALREADY_RESENT/)
+  const { sent, alreadySent, withoutOrigin, groups } = await step('dead', '', {})
+  assert.deepEqual([sent, alreadySent, withoutOrigin, groups], [3, 1, 1, ['g', 'h']])
+  const arrived = (await readTopic(client, 'home')).map(
+    ({ partition, value, headers }) => `${partition} ${value} ${headers.length}`,
+  )
+  assert.deepEqual(arrived, ['1 b 0', '1 a 1', '1 c 1', '1 d 1'])
+  assert.equal((await step('dead', 'key=k', { to: 'home' })).sent, 0)
+  await fill('archive')
+  await step('dead', 'value=broken', { to: 'archive' })
+  assert.equal((await readTopic(client, 'archive'))[0]!.headers.length, 4)
+})
+
+test('a resend names the dead letter at which it stops', async () => {
+  await fill('orphans', [letter('a', { topic: 'gone' })])
+  await assert.rejects(plan('orphans', '', {}), /404.*gone-1.* does not exist.*partition 0, offset 0/)
+})
+
+test('masked values reach no file and no other topic, but a dead letter returns whole', async () => {
+  await fill('cards')
+  await fill('cards-dlt', [letter('{"pin":1234}', { topic: 'cards' }), { partition: 0, value: '{"id":1}' }])
+  await fill('mine')
+  for (const format of ['jsonl', 'csv'])
+    assert.doesNotMatch(await file('cards-dlt', `format=${format}`, masking), /:1234/)
+  assert.equal((await step('cards-dlt', '', { to: 'mine' }, masking)).leftOut, 1)
+  await step('cards-dlt', '', {}, masking)
+  assert.deepEqual([await valuesOf('mine'), await valuesOf('cards')], [['{"id":1}'], ['{"pin":1234}']])
+})

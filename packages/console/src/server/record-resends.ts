@@ -1,0 +1,164 @@
+/**
+ * Resends the matches of a query, or one edited record, through the replay that `ottla group replay-dead-letters` uses.
+ *
+ * A request is one short step, and returns a cursor for the next. So a resend stops when its page stops asking, whatever
+ * lies between them. The cursor only saves reading: what was sent is known from the cluster alone.
+ */
+import { originalOf, withOwnMemory } from '@ottla/client/consumer'
+import type { ProducerRecord } from '@ottla/client/producer'
+import { copyIdOf, RejectedRecordError, Replay, replayIdOf } from '@ottla/insight/changes'
+import { cursorOf, type Match, matchesOf, type ReadRecord } from '@ottla/insight/records'
+import { HttpError, httpErrorOf } from '@ottla/service'
+import type { RecordPlace, ResendStep } from '../api.ts'
+import { auditResend } from './api/record-audit.ts'
+import { type ApiCall, type ApiContext, objectOf, textIn } from './api/route.ts'
+import { partitionsOf, recordQueryOf, wholeRanges } from './record-query.ts'
+
+const STEP_RECORDS_MAX = 500
+const STEP_MS_MAX = 1_000
+
+/**
+ * Returns the replay that remembers the record, and its copy. A dead letter returns as its original, unless `to` names
+ * another topic. Null if the record has nowhere to go.
+ */
+function routeOf(record: ReadRecord, to: string | undefined) {
+  const original = originalOf(record)
+  if (original !== null && (to ?? original.topic) === original.topic) {
+    const id = original.group === null ? copyIdOf(record.topic, original.topic) : replayIdOf(original.group)
+    return { id, topic: original.topic, record: original.record, isReturn: true, group: original.group }
+  }
+  if (to === undefined) return null
+  const { partition, key, value, headers } = record
+  return {
+    id: copyIdOf(record.topic, to),
+    topic: to,
+    record: { partition, key, value, headers },
+    isReturn: false,
+    group: null,
+  }
+}
+
+export async function resendStep(
+  call: ApiCall,
+  context: ApiContext & { readonly dryRun: boolean },
+): Promise<ResendStep> {
+  const { client, reader, signal, dryRun } = context
+  const body = objectOf(call.body)
+  const [to, cursor] = ['to', 'cursor'].map((name) => (body[name] === undefined ? undefined : textIn(body, name)))
+  const { again = false } = body
+  if (typeof again !== 'boolean') throw new HttpError(400, '"again" must be true or false')
+  const query = await recordQueryOf(call, context)
+  const { topic, partitionCount } = query
+  const keepsPartition = to === undefined || (await partitionsOf(client, to)).length === partitionCount
+  const ranges = await wholeRanges(query, cursor)
+  const partitions = ranges.map(({ partition }) => partition)
+  return await context.resends.inTurn(topic, async () => {
+    await using step = new Step({ ...context, topic, partitions, to, again, keepsPartition })
+    const endMs = client.ports.clock.monotonicMs() + STEP_MS_MAX
+    let left: typeof ranges = []
+    const send = async (): Promise<void> => {
+      for await (const match of matchesOf(client, { ...query, ranges, reader, signal })) {
+        await step.take(match)
+        const isFull = !dryRun && step.counts.sent >= STEP_RECORDS_MAX
+        if (!isFull && client.ports.clock.monotonicMs() < endMs) continue
+        const [own, ...later] = ranges.filter(({ partition }) => partition >= match.partition)
+        left = [{ ...own!, start: match.end }, ...later]
+        break
+      }
+      await step.commit()
+    }
+    await (dryRun ? send() : auditResend(send(), { ...context, topics: step.targets })).catch(failure)
+    return {
+      ...step.counts,
+      targets: Array.from(step.targets, ([name, records]) => ({ topic: name, records })),
+      groups: [...step.groups],
+      start: cursorOf({ newestFirst: false, ranges }),
+      cursor: cursorOf({ newestFirst: false, ranges: left }),
+    }
+  })
+}
+
+interface StepOptions extends Pick<ApiContext, 'client' | 'reader' | 'signal'> {
+  readonly topic: string
+  readonly partitions: readonly number[]
+  readonly to: string | undefined
+  readonly again: boolean
+  readonly keepsPartition: boolean
+  readonly dryRun: boolean
+}
+
+class Step implements AsyncDisposable {
+  readonly counts = { sent: 0, alreadySent: 0, withoutOrigin: 0, leftOut: 0 }
+  /** The number of records for each topic. */
+  readonly targets = new Map<string, number>()
+  readonly groups = new Set<string>()
+  readonly #replays = new Map<string, Replay>()
+  readonly #options: StepOptions
+
+  constructor(options: StepOptions) {
+    this.#options = options
+  }
+
+  async take({ record: found, ...source }: Match): Promise<void> {
+    if (found === null) return
+    const { client, topic, to, again, keepsPartition } = this.#options
+    // A queued record must not hold on to its whole fetch.
+    const route = routeOf(withOwnMemory(found), to)
+    if (route === null) return void this.counts.withoutOrigin++
+    const isHome = route.isReturn || route.topic === topic
+    if (found.transaction !== undefined || (!isHome && (await this.#isMasked(found)))) return void this.counts.leftOut++
+    const replay = this.#replays.get(route.id) ?? (await Replay.open(client, { ...this.#options, id: route.id }))
+    this.#replays.set(route.id, replay)
+    if (replay.has(found)) {
+      this.counts.alreadySent++
+      if (!again) return
+    }
+    this.counts.sent++
+    if (route.group !== null) this.groups.add(route.group)
+    this.targets.set(route.topic, (this.targets.get(route.topic) ?? 0) + 1)
+    const { partition: _, ...byKey } = route.record
+    await replay.send(source, { topic: route.topic, record: route.isReturn || keepsPartition ? route.record : byKey })
+  }
+
+  async commit(): Promise<void> {
+    for (const replay of this.#replays.values()) await replay.commit()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#replays.values().map((replay) => replay[Symbol.asyncDispose]()))
+  }
+
+  /** A copy in a topic of the user's choice would carry the masked values to whoever may read that topic. */
+  async #isMasked(record: ReadRecord): Promise<boolean> {
+    const { reader } = this.#options
+    if (reader.masks === null) return false
+    const { key, value, headers, moreHeaders } = await reader.rowOf(record, { isWhole: true })
+    return moreHeaders !== undefined || [key, value, ...headers.map((one) => one.value)].some((one) => one.masked)
+  }
+}
+
+/** Sends `record` in place of `source`, which no later resend to that topic then sends. */
+export async function resendEdited(
+  { client, signal, resends }: ApiContext,
+  { source, ...copy }: { readonly source: ReadRecord; readonly topic: string; readonly record: ProducerRecord },
+): Promise<RecordPlace> {
+  const { topic, partition, offset } = source
+  const { id } = routeOf(source, copy.topic)!
+  return await resends.inTurn(topic, async () => {
+    await using replay = await Replay.open(client, { id, topic, partitions: [partition], dryRun: false, signal })
+    if (replay.has(source))
+      throw new HttpError(409, 'This record was already resent, or skipped', { code: 'ALREADY_RESENT' })
+    const sent = await replay.send({ partition, start: offset, end: offset + 1 }, copy).catch((error: Error) => {
+      throw error instanceof RejectedRecordError ? error.cause : error
+    })
+    return { partition: sent!.partition, offset: sent!.offset }
+  })
+}
+
+function failure(error: Error): never {
+  if (!(error instanceof RejectedRecordError)) throw error
+  const { status, code } = httpErrorOf(error.cause)
+  // A page that translates the code keeps the second line.
+  const message = `${error.message}.\nThe resend stops at partition ${error.partition}, offset ${error.offset}`
+  throw new HttpError(status, message, { cause: error, ...(code !== null && { code }) })
+}
