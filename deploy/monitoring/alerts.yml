@@ -223,7 +223,7 @@ groups:
           max without (instance, broker, pod) (last_over_time(ottla_group_stuck[2m])) > 0
           unless ignoring (instance, broker, pod, topic, partition, verdict) ottla_group_verdict{verdict="fine"}
           or max without (instance, broker, pod) (
-          kafka_consumergroup_lag{consumergroup!~".*[.]retry-dead"} and min_over_time(kafka_consumergroup_lag[5m]) > 0
+          kafka_consumergroup_lag{consumergroup!~".*[.](retry-dead|replay-dead-letters([.][0-9]+)?|resent-to[.].*)"} and min_over_time(kafka_consumergroup_lag[5m]) > 0
           and changes(kafka_consumergroup_current_offset[5m]) == 0 unless on (job, instance) ottla_health_unknown)
         for: 5m
         labels: { severity: ticket }
@@ -231,9 +231,9 @@ groups:
           summary: "Group {{ $labels.consumergroup }} makes no progress in {{ $labels.topic }}, partition {{ $labels.partition }}"
           action: Check the consumers' logs. A record may be failing repeatedly.
           runbook: docs/operate/troubleshooting.md#consumer-lag
-      # The lag of NAME.retry-dead is the number of dead jobs of a queue.
+      # The lag of NAME.retry-dead is the number of dead jobs of a queue. The other two groups only record what was resent.
       - alert: OttlaGroupLate
-        expr: max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 300
+        expr: max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.](retry-dead|replay-dead-letters([.][0-9]+)?|resent-to[.].*)"}[2m])) > 300
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -243,7 +243,7 @@ groups:
       # A group that is catching up steadily only gets the ticket above.
       - alert: OttlaGroupVeryLate
         expr: >-
-          max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"}[2m])) > 900
+          max without (instance, broker, pod) (last_over_time(ottla_group_lag_seconds{consumergroup!~".*[.](retry-dead|replay-dead-letters([.][0-9]+)?|resent-to[.].*)"}[2m])) > 900
           unless ignoring (instance, broker, pod, verdict) (last_over_time(ottla_group_verdict{verdict="catching-up"}[2m])
           unless ignoring (instance, broker, pod, verdict) last_over_time(ottla_group_verdict{verdict=~"behind|stuck|stopped"}[3m])
           unless ignoring (instance, broker, pod, verdict, topic, partition) last_over_time(ottla_group_stuck[3m]))

@@ -272,6 +272,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'console/console',
           'console/ottla',
           'console/operations',
+          'console/records',
           'gateway/gateway',
           'gateway/gateway-proxy',
           'sign-in/sign-in',
