@@ -19,6 +19,7 @@ export function addQueue(program: Command, run: Runner): void {
     .action((name, options) => run(async (context) => (await load()).dead(context, name, options)))
   brokerCommand(queue, 'retry <queue>', 'move dead jobs back into the queue; each job is retried only once')
     .option('-n, --count <count>', 'maximum number of jobs to retry, oldest first', count)
+    .option('--job <partition:offset>', 'retry only this job; "ottla queue dead --json" shows its position')
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).retry(context, name, options)))
   brokerCommand(queue, 'pause <queue>', 'stop the workers of a queue from starting jobs').action((name, options) =>

@@ -4,7 +4,7 @@ export { type ActiveJob, attemptOf, copyOfJob, type Job, originOf, type Postpone
 export { countJobs, deadRanges, type JobCounts, retryGroupOf } from './job-counts.ts'
 export type { JobStatus } from './job-results.ts'
 export { fullWindows, fullWindowText } from './job-window.ts'
-export { readPaused, setPaused } from './pausing.ts'
+export { controlTopicOf, readPaused, setPaused } from './pausing.ts'
 export { type AddedJob, type AddOptions, Queue, type QueueOptions, type ResultOptions } from './queue.ts'
 export { QueueHost } from './queue-host.ts'
 export { canHandBack, groupSettings, jobRetentionMs, joinQueue, type Priority } from './queue-setup.ts'

@@ -37,6 +37,11 @@ export interface OffsetRange extends GroupPartition {
   readonly until: number
 }
 
+export interface DeadRange extends OffsetRange {
+  /** The offsets in the range that hold the markers of earlier retries, instead of dead letters. */
+  readonly markers: readonly number[]
+}
+
 /**
  * Rejects with ProtocolError if there is neither a share group with offsets nor a topic of this name.
  * `hasGroups: false` avoids the lookup of a coordinator, which would create the offsets topic.
@@ -62,7 +67,7 @@ export async function countJobs(
     waiting: Math.max(0, unfinished - active - delayed),
     active,
     delayed: inFlight.length === 0 ? null : delayed,
-    dead: dead === null ? null : sum(dead, ({ from, until }) => until - from),
+    dead: dead === null ? null : sum(dead, ({ from, until, markers }) => until - from - markers.length),
   }
 }
 
@@ -98,12 +103,15 @@ export async function deadRanges(
   client: Client,
   { queue, deadTopic }: { readonly queue: string; readonly deadTopic: string },
   options: AdminOptions,
-): Promise<OffsetRange[]> {
+): Promise<DeadRange[]> {
   const sentBack = await listGroupOffsets(client, retryGroupOf(queue), options)
-  const offsets = new Map(sentBack.map((row) => [partitionKey(row), row.offset]))
+  const commits = new Map(sentBack.map((row) => [partitionKey(row), row]))
   const ranges = await rangesOf(client, deadTopic, options)
   return ranges.map((range) => {
-    return { ...range, from: Math.min(range.until, Math.max(range.from, offsets.get(partitionKey(range)) ?? 0)) }
+    const { offset = 0, metadata } = commits.get(partitionKey(range)) ?? {}
+    const from = Math.min(range.until, Math.max(range.from, offset))
+    const markers = Array.from(metadata?.match(/\d+/g) ?? [], Number).filter((at) => at >= from && at < range.until)
+    return { ...range, from, markers }
   })
 }
 

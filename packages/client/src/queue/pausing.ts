@@ -110,7 +110,7 @@ export class PauseWatch {
   }
 }
 
-function controlTopicOf(queue: string): string {
+export function controlTopicOf(queue: string): string {
   return `${queue}.control`
 }
 

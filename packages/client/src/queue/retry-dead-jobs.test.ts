@@ -5,6 +5,7 @@ import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import { addDeadJobs, addDeadLetter } from '../testing/dead-jobs.ts'
 import { onTwoBrokers, reasonOf, SECOND, type TwoBrokers } from '../testing/two-brokers.ts'
+import { countJobs } from './job-counts.ts'
 import { moveDeadJobs, retryDeadJobs } from './retry-dead-jobs.ts'
 
 async function valuesIn({ client, time }: TwoBrokers, topic: string): Promise<string> {
@@ -82,5 +83,63 @@ test(
     assert.deepEqual([await valuesIn(fixture, 'q'), await valuesIn(fixture, 'q.dead')], ['abc', 'd'])
     await assert.rejects(retryDeadJobs(fixture.client, 'q', { countMax: 0 }), /positive integer/)
     await assert.rejects(retryDeadJobs(fixture.client, 'other'), /needs the settings/)
+  }),
+)
+
+const only = ({ client }: TwoBrokers, partition: number, offset: number) =>
+  moveDeadJobs(client, 'q', { only: { partition, offset } })
+
+test(
+  'a single job is retried once, and the other letters keep their order, time and count',
+  onTwoBrokers(async (fixture) => {
+    const { client, time } = fixture
+    await addDeadJobs(client)
+    await addDeadLetter(client, {})
+    const letters = async () => {
+      await time.sleep(100)
+      const assignments = [{ topic: 'q.dead', partition: 1, from: 'beginning', until: 'end' }] as const
+      await using reader = await AssignedConsumer.open(client, { assignments })
+      return await Array.fromAsync(reader.records(), ({ value, timestampMs }) => `${value} ${timestampMs}`)
+    }
+    const state = async () => [await valuesIn(fixture, 'q'), (await countJobs(client, 'q')).dead]
+    const [c, , e] = await letters()
+    assert.deepEqual(await only(fixture, 1, 1), { retried: 1, kept: 0, error: null })
+    assert.deepEqual(
+      [await letters(), await state()],
+      [
+        [c, e],
+        ['d', 4],
+      ],
+    )
+    // These are the job again, an old position, the marker, the end, and a missing partition.
+    for (const [partition, offset] of [
+      [1, 1],
+      [1, 2],
+      [1, 5],
+      [1, 6],
+      [2, 0],
+    ] as const)
+      await assert.rejects(only(fixture, partition, offset), { error: 'RESOURCE_NOT_FOUND' })
+    await addDeadLetter(client, { value: 'f' })
+    assert.deepEqual(await retryDeadJobs(client, 'q', { countMax: 3 }), { retried: 3, kept: 0 })
+    assert.deepEqual(await state(), ['abcd', 2])
+    await only(fixture, 1, 6)
+    assert.deepEqual([await letters(), await state()], [[e], ['abcdf', 1]])
+    await only(fixture, 1, 7)
+    assert.deepEqual(await state(), ['abcdef', 0])
+  }),
+)
+
+test(
+  'a retry of a single job that another call overtakes duplicates no letter',
+  onTwoBrokers(async (fixture) => {
+    await addDeadJobs(fixture.client)
+    const outcomes = await Promise.allSettled([
+      only(fixture, 0, 1),
+      fixture.time.sleep(5).then(() => only(fixture, 0, 1)),
+    ])
+    assert.equal(outcomes.filter(({ status }) => status === 'fulfilled').length, 1)
+    await retryDeadJobs(fixture.client, 'q')
+    assert.deepEqual([await valuesIn(fixture, 'q'), (await countJobs(fixture.client, 'q')).dead], ['abcd', 0])
   }),
 )

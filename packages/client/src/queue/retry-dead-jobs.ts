@@ -3,7 +3,11 @@
  * so each job is requeued exactly once, even after a crash or with a concurrent call. Dead letters are deleted after
  * each commit, because they would be requeued again when the offsets expire. The offsets are never deleted:
  * DeleteGroups is not fenced, and could remove the offsets of a later call.
+ *
+ * A log can be deleted only from its start, so the same transaction appends the letters that must stay. Its marker then
+ * takes an offset of the dead-letter topic. The commit's metadata lists these offsets, so that they are not counted.
  */
+import { ProtocolError } from '@ottla/protocol'
 import { abortOf } from '../abort.ts'
 import { deleteRecords } from '../admin/records.ts'
 import { listShareOffsets } from '../admin/share-group-offsets.ts'
@@ -17,7 +21,7 @@ import { checkOptions } from '../option-names.ts'
 import { Producer } from '../producer/producer.ts'
 import { sizeOf } from '../producer/producer-record.ts'
 import { deadLetterHeader, jobIn } from './dead-job.ts'
-import { deadRanges, type OffsetRange, retryGroupOf, topicsOf } from './job-counts.ts'
+import { type DeadRange, deadRanges, retryGroupOf, topicsOf } from './job-counts.ts'
 import { groupSettings } from './queue-setup.ts'
 
 export interface RetryDeadOptions {
@@ -26,6 +30,8 @@ export interface RetryDeadOptions {
   /** Aborts the call with the signal's reason. Jobs that were already moved stay in the queue. */
   readonly signal?: AbortSignal
 }
+
+type Position = Pick<ConsumerRecord, 'partition' | 'offset'>
 
 /** The result of `queue.retryDead`. */
 export interface RetriedJobs {
@@ -39,6 +45,8 @@ export interface RetriedJobs {
 /** The maximum number of dead letters per transaction. */
 const LETTERS_MAX = 1_000
 const BYTES_MAX = 8 * 1024 * 1024
+/** This many offsets fit into the metadata of a commit. Further markers are counted as dead letters. */
+const MARKERS_MAX = 200
 
 /** Rejects with RangeError if the group's dead letters cannot be requeued. */
 export async function retryDeadJobs(
@@ -51,11 +59,14 @@ export async function retryDeadJobs(
   return moved
 }
 
-/** Like `retryDeadJobs`, but once a job has been retried, a failure is returned together with the counts. */
+/**
+ * Like `retryDeadJobs`, but once a job has been retried, a failure is returned together with the counts. With `only`,
+ * the other letters of that partition keep their order, and get new offsets.
+ */
 export async function moveDeadJobs(
   client: Client,
   queue: string,
-  options: RetryDeadOptions,
+  { only, ...options }: RetryDeadOptions & { readonly only?: Position | undefined },
 ): Promise<RetriedJobs & { readonly error: Error | null }> {
   checkOptions('Queue.retryDead', options)
   const { countMax = Number.MAX_SAFE_INTEGER } = options
@@ -68,13 +79,15 @@ export async function moveDeadJobs(
     throw new UsageError(`Cannot retry the dead jobs of "${queue}": the group needs the settings ${settings}`)
   }
   const topics = topicsOf(queue, await listShareOffsets(new Coordinator(client, queue), abort))
-  await using mover = new DeadJobMover(client, { queue, topics })
-  const ranges = await mover.fenceOthers(() => deadRanges(client, { queue, deadTopic }, abort))
+  await using mover = new DeadJobMover(client, { queue, topics, countMax, only })
+  const all = await mover.fenceOthers(() => deadRanges(client, { queue, deadTopic }, abort))
+  const ranges = only === undefined ? all : all.filter(({ partition }) => partition === only.partition)
+  if (only !== undefined && !(await mover.hasJobAt(ranges[0], { ...abort, offset: only.offset }))) {
+    const place = `offset ${only.offset} of "${deadTopic}-${only.partition}"`
+    throw new ProtocolError('RESOURCE_NOT_FOUND', `There is no dead job at ${place}: it may have been retried or moved`)
+  }
   try {
-    for (const range of ranges) {
-      const left = countMax - mover.retried - mover.kept
-      await mover.move({ ...range, until: Math.min(range.until, range.from + left) }, abort)
-    }
+    for (const range of ranges) await mover.move(range, abort)
     return { retried: mover.retried, kept: mover.kept, error: null }
   } catch (error) {
     if (mover.retried === 0) throw error
@@ -82,79 +95,97 @@ export async function moveDeadJobs(
   }
 }
 
+interface Selection {
+  readonly queue: string
+  readonly topics: readonly string[]
+  readonly countMax: number
+  readonly only: Position | undefined
+}
+
 class DeadJobMover {
   retried = 0
   kept = 0
   readonly #client: Client
-  readonly #queue: string
-  readonly #topics: readonly string[]
-  readonly #transactional: Producer
-  /**
-   * A non-transactional producer, because a transaction would leave a marker in the dead-letter topic that would be
-   * counted as a dead letter.
-   */
-  readonly #plain: Producer
+  readonly #selection: Selection
+  readonly #producer: Producer
+  /** Those of the current partition. */
+  #markers: readonly number[] = []
 
-  constructor(client: Client, { queue, topics }: { queue: string; topics: readonly string[] }) {
+  constructor(client: Client, selection: Selection) {
     this.#client = client
-    this.#queue = queue
-    this.#topics = topics
+    this.#selection = selection
     // The producer's size limit is raised so that only the topics' size limits apply.
     const options = { autoCreateTopics: false, isRelay: true, recordBytesMax: BYTES_MAX }
-    this.#transactional = new Producer(client, { ...options, transactionalId: retryGroupOf(queue) })
-    this.#plain = new Producer(client, options)
+    this.#producer = new Producer(client, { ...options, transactionalId: retryGroupOf(selection.queue) })
   }
 
   /** Fences earlier calls so that they can no longer commit, and then calls `read`. */
   async fenceOthers<T>(read: () => Promise<T>): Promise<T> {
-    return await this.#transactional.transaction(read)
+    return await this.#producer.transaction(read)
   }
 
-  async move(range: OffsetRange, abort: { signal?: AbortSignal }): Promise<void> {
+  async hasJobAt(range: DeadRange | undefined, { offset, ...abort }: { offset: number; signal?: AbortSignal }) {
+    if (range === undefined || offset < range.from || offset >= range.until) return false
+    const assignments = [{ topic: range.topic, partition: range.partition, from: offset, until: offset + 1 }]
+    await using reader = await AssignedConsumer.open(this.#client, { assignments }, abort)
+    return (await Array.fromAsync(reader.untracedRecords(abort))).some((letter) => this.#isJob(letter))
+  }
+
+  async move({ markers, ...range }: DeadRange, abort: { signal?: AbortSignal }): Promise<void> {
     // An earlier call may have stopped after committing, but before deleting its dead letters.
     await this.#deleteBefore({ ...range, offset: range.from })
-    if (range.from === range.until) return
+    let left = this.#selection.countMax - this.retried - this.kept
+    if (range.from === range.until || left === 0) return
+    this.#markers = markers
     await using reader = await AssignedConsumer.open(this.#client, { assignments: [range] }, abort)
     let [letters, bytes]: [ConsumerRecord[], number] = [[], 0]
     for await (const letter of reader.untracedRecords(abort)) {
       letters.push(letter)
       bytes += sizeOf({ ...jobIn(letter), headers: letter.headers })
+      if (--left === 0) return await this.#commit(letters, letter.offset + 1)
       if (letters.length < LETTERS_MAX && bytes < BYTES_MAX) continue
-      await this.#commit(letters)
+      await this.#commit(letters, letter.offset + 1)
       ;[letters, bytes] = [[], 0]
     }
-    if (letters.length > 0) await this.#commit(letters)
+    // The range may end with markers, or with the letters of an aborted transaction.
+    if (letters.length > 0) await this.#commit(letters, range.until)
+    else await this.#deleteBefore({ ...range, offset: range.until })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([this.#transactional.close(), this.#plain.close()])
+    await this.#producer.close()
   }
 
-  async #commit(letters: readonly ConsumerRecord[]): Promise<void> {
-    const { topic, partition, offset: last } = letters.at(-1)!
-    const other = letters
-      .map((letter) => deadLetterHeader(letter, 'group') ?? this.#queue)
-      .find((name) => name !== this.#queue)
+  #isJob(letter: ConsumerRecord): boolean {
+    return letter.value !== null && this.#selection.topics.includes(deadLetterHeader(letter, 'topic') ?? '')
+  }
+
+  /** Requeues or appends each letter, and deletes the partition's records below `offset`. */
+  async #commit(letters: readonly ConsumerRecord[], offset: number): Promise<void> {
+    const { queue, only } = this.#selection
+    const { topic, partition } = letters[0]!
+    const other = letters.map((letter) => deadLetterHeader(letter, 'group') ?? queue).find((name) => name !== queue)
     if (other !== undefined) {
       const reason = `"${topic}" also has dead letters of group "${other}"; give each group its own topic`
-      throw new UsageError(`Cannot retry the dead jobs of "${this.#queue}": ${reason}`)
+      throw new UsageError(`Cannot retry the dead jobs of "${queue}": ${reason}`)
     }
-    const isJob = (letter: ConsumerRecord): boolean =>
-      letter.value !== null && this.#topics.includes(deadLetterHeader(letter, 'topic') ?? '')
-    const { jobs = [], others = [] } = Object.groupBy(letters, (letter) => (isJob(letter) ? 'jobs' : 'others'))
-    // Dead letters that are not requeued are appended again, because their originals are about to be deleted.
-    await this.#plain.sendBatch(
-      topic,
-      others.map(({ key, value, headers }) => ({ partition, key, value, headers })),
-    )
-    await this.#transactional.transaction(async (transaction) => {
+    const isChosen = (letter: ConsumerRecord) => this.#isJob(letter) && letter.offset === (only ?? letter).offset
+    const { jobs = [], others = [] } = Object.groupBy(letters, (letter) => (isChosen(letter) ? 'jobs' : 'others'))
+    await this.#producer.transaction(async (transaction) => {
       for (const letter of jobs) void transaction.send(deadLetterHeader(letter, 'topic')!, jobIn(letter))
-      const offsets = [{ topic, partition, offset: last + 1 }]
-      await transaction.sendOffsets({ group: retryGroupOf(this.#queue), offsets })
+      const copies = await Promise.all(
+        others.map(({ key, value, headers, timestampMs }) =>
+          transaction.send(topic, { partition, key, value, headers, timestampMs }),
+        ),
+      )
+      const own = copies.slice(-1).map((last) => last.offset + 1)
+      this.#markers = [...this.#markers, ...own].filter((at) => at >= offset).slice(-MARKERS_MAX)
+      const offsets = [{ topic, partition, offset, metadata: this.#markers.join() }]
+      await transaction.sendOffsets({ group: retryGroupOf(queue), offsets })
     })
     this.retried += jobs.length
-    this.kept += others.length
-    await this.#deleteBefore({ topic, partition, offset: last + 1 })
+    if (only === undefined) this.kept += others.length
+    await this.#deleteBefore({ topic, partition, offset })
   }
 
   async #deleteBefore({ topic, partition, offset }: NewOffset): Promise<void> {
