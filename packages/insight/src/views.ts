@@ -109,6 +109,8 @@ export interface ProblemValues {
   readonly percent?: number
   readonly partitions?: number
   readonly topics?: number
+  /** The first of several affected topics, beginning with those that reject writes. */
+  readonly affected?: readonly string[]
   /** The number of under-replicated partitions that are known to reject writes with acks=all. */
   readonly underMinIsr?: number
   /** The running brokers on which some logs are offline, separated by commas. */
@@ -322,12 +324,15 @@ export interface GroupSummary {
   readonly members: number | null
   /**
    * With `unknownPartitions`, this and `lagSeconds` are lower bounds, and are null instead of 0. For a group without
-   * members, both and `verdict` cover only the partitions with a commit.
+   * members, both and `verdict` cover only the partitions with a commit. The lag of a share group with members omits
+   * records that are not due yet.
    */
   readonly lag: number | null
   readonly lagSeconds: number | null
   /** Null if the group has no partitions, or if some partition has no verdict and none of the others has a bad one. */
   readonly verdict: Verdict | null
+  /** Set by the console if the group is a paused queue. */
+  readonly paused?: true
   /** The number of partitions whose lag is unknown. Absent if there are none. */
   readonly unknownPartitions?: number
   /**
@@ -500,6 +505,13 @@ export interface AclWarning {
   readonly prefixed: boolean
   /** False if it depends on something that the brokers do not disclose. */
   readonly certain: boolean
+}
+
+/** A reason why a new deny rule may have no effect: no ACL applies to a super user. */
+export interface SuperUserWarning {
+  /** `user`: the principal is one. `groups`: the members of the groups are. `unknown`: the brokers do not say who is. */
+  readonly kind: 'user' | 'groups' | 'unknown'
+  readonly principals: readonly string[]
 }
 
 /** `GET /audit`: events of the audit trail, the most recently stored first. */

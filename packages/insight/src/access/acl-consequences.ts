@@ -5,7 +5,7 @@
 import type { Client } from '@ottla/client'
 import { type Acl, aclIdentity, explainAccess, listAcls } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
-import type { AclWarning } from '../views.ts'
+import type { AclWarning, SuperUserWarning } from '../views.ts'
 import { CLUSTER, type Resource } from './acls.ts'
 import { brokerSettings, flagIn } from './broker-settings.ts'
 
@@ -50,23 +50,29 @@ export async function aclWarnings(
   return warningsOf(change, { existing, author, allowsUnlisted })
 }
 
-/**
- * Returns a sentence for each new deny rule that may not lock out its principal, because no ACL applies to a super
- * user.
- */
 export async function superUserNotes(client: Client, added: readonly Acl[]): Promise<string[]> {
+  return (await superUserWarnings(client, added)).map(superUserText)
+}
+
+export function superUserText({ kind, principals }: SuperUserWarning): string {
+  if (kind === 'unknown')
+    return 'A deny rule has no effect on super users, and the brokers do not show you who they are.'
+  if (kind === 'user') return `${principals} is in super.users, so a deny rule has no effect on it.`
+  return `A deny rule has no effect on members of ${principals.join(', ')}, who are super users. To lock one out, remove it from the group at the identity provider.`
+}
+
+/** Returns a warning for each new deny rule that may not lock out its principal. */
+export async function superUserWarnings(client: Client, added: readonly Acl[]): Promise<SuperUserWarning[]> {
   const denied = new Set(added.filter(({ permission }) => permission === 'deny').map(({ principal }) => principal))
   if (denied.size === 0) return []
   const brokers = [...(await brokerSettings(client, [SUPER_USERS])).values()]
   const lists = brokers.flatMap((settings) => settings?.get(SUPER_USERS) ?? [])
-  if (lists.length === 0)
-    return ['A deny rule has no effect on super users, and the brokers do not show you who they are.']
+  if (lists.length === 0) return [{ kind: 'unknown', principals: [] }]
   const superUsers = new Set(lists.flatMap((list) => list.split(';').map((one) => one.trim())))
   const groups = [...superUsers].filter((one) => one.startsWith('Group:'))
-  return [...denied].flatMap((principal) => {
-    if (superUsers.has(principal)) return `${principal} is in super.users, so a deny rule has no effect on it.`
-    if (groups.length === 0) return []
-    return `A deny rule has no effect on members of ${groups.join(', ')}, who are super users. To lock one out, remove it from the group at the identity provider.`
+  return [...denied].flatMap((principal): SuperUserWarning[] => {
+    if (superUsers.has(principal)) return [{ kind: 'user', principals: [principal] }]
+    return groups.length === 0 ? [] : [{ kind: 'groups', principals: groups }]
   })
 }
 

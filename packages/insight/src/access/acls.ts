@@ -3,6 +3,7 @@
  * options.
  */
 import type { Acl } from '@ottla/client/admin'
+import { isAclHost, looksLikePattern, nameMistake, principalMistake } from '../access-mistakes.ts'
 import { AccessInputError } from './input-error.ts'
 
 export interface ResourceNames {
@@ -38,10 +39,6 @@ export const OPERATIONS: { readonly [type in Acl['resourceType']]?: readonly Acl
 }
 
 const EVERY = '*'
-/** Matches valid topic names. */
-const TOPIC_NAME = /^[\w.-]{1,249}$/
-const IPV4 = /^\d{1,3}(\.\d{1,3}){3}(\/\d{1,2})?$/
-const IPV6 = /^[\da-fA-F:.]*:[\da-fA-F:.]*(\/\d{1,3})?$/
 /** The command-line option that names each type of resource. The cluster resource has only one possible name. */
 const OPTIONS: Readonly<Record<string, string>> = {
   topic: '--topic',
@@ -106,8 +103,11 @@ export function operationOf(text: string, resourceType?: Acl['resourceType']): A
 }
 
 export function principalOf(text: string): string {
-  if (!text.includes(':')) throw new AccessInputError(`"${text}" is not a principal: use User:${text}`)
-  return text
+  if (text.includes(':')) return text
+  const mistake = principalMistake(text)
+  throw new AccessInputError(
+    `"${text}" is not a principal: use ${mistake?.kind === 'form' ? mistake.meant : 'User:NAME'}`,
+  )
 }
 
 /** Converts a resource type to words, for example `transactionalId` to `transactional id`. */
@@ -128,55 +128,49 @@ export function checkedAcl({ principal, host, ...resource }: Acl): string | null
 }
 
 function wildcardWarning(principal: string): string | null {
-  if (principal === 'User:*' || !principal.includes('*')) return null
+  if (!looksLikePattern(principal)) return null
   const kind = principal.startsWith('Group:') ? 'group' : 'user'
   return `"${principal}" is treated as one ${kind}, although it contains a wildcard. Principals do not support patterns: name each ${kind}, or use User:* for all users\n`
 }
 
 export function checkPrincipal(principal: string): void {
-  const name = principal.slice(principal.indexOf(':') + 1)
-  const type = /^(group|role)s?:/i.test(principal) ? 'Group' : 'User'
-  if (principal === 'Group:*') throw new AccessInputError('Groups have no wildcard: use User:* for all users')
-  if (!principal.startsWith(`${type}:`))
-    throw new AccessInputError(`"${principal}" cannot match any client: use ${type}:${name}`)
-  if (name === '')
-    throw new AccessInputError(`"${principal}" has no name: expected ${type}:NAME, for example User:alice`)
-  if (/,\s*(User|Group):/i.test(name))
-    throw new AccessInputError(`"${principal}" contains several principals: specify one per command`)
+  const mistake = principalMistake(principal)
+  switch (mistake?.kind) {
+    case 'group-wildcard':
+      throw new AccessInputError('Groups have no wildcard: use User:* for all users')
+    case 'form':
+      throw new AccessInputError(`"${principal}" cannot match any client: use ${mistake.meant}`)
+    case 'no-name':
+      throw new AccessInputError(`"${principal}" has no name: expected User:NAME or Group:NAME, for example User:alice`)
+    case 'several':
+      throw new AccessInputError(`"${principal}" contains several principals: specify one per command`)
+  }
 }
 
 function checkHost(host: string): void {
-  const isAddress = IPV4.test(host) && host.split(/[./]/).every((part) => Number(part) <= 255)
-  if (host === EVERY || isAddress || IPV6.test(host)) return
+  if (isAclHost(host)) return
   throw new AccessInputError(`Invalid --host ${host}: expected an IP address, or a range such as 10.0.0.0/8`)
 }
 
 function checkName({ resourceType, resourceName: name, patternType }: Omit<Acl, 'principal' | 'host'>): string | null {
   const option = OPTIONS[resourceType]
-  if (option === undefined || name === '') return null
   const isPrefix = patternType === 'prefixed'
-  if (name === EVERY) {
-    if (!isPrefix) return null
-    throw new AccessInputError(
-      `With --prefix, ${option} '*' matches names that begin with a literal asterisk: to match all names, use it without --prefix in a separate command`,
-    )
-  }
+  const mistake = option === undefined ? null : nameMistake(name, { type: resourceType, isPrefix })
+  if (mistake === null) return null
   const explanation = `"${name}" is treated as ${isPrefix ? 'a literal prefix' : 'one literal name'}`
-  const start = name.replace(/\*+$/, '')
-  const meant =
-    start === '' || start === '.'
-      ? `for all names: ${option} '*'`
-      : `for names that begin with ${start}: ${option} ${start} --prefix`
-  if (resourceType !== 'topic')
-    return name === start ? null : `${explanation}, although it contains an asterisk. Correct syntax ${meant}\n`
-  if (TOPIC_NAME.test(name)) return null
-  if (name !== start && (start === '' || TOPIC_NAME.test(start))) {
-    throw new AccessInputError(`${explanation}, and topic names cannot contain an asterisk; ${meant}`)
+  if (mistake.kind !== 'asterisk') {
+    const messages = {
+      'prefix-wildcard': `With --prefix, ${option} '*' matches names that begin with a literal asterisk: to match all names, use it without --prefix in a separate command`,
+      several: `${explanation}: for several topics, repeat ${option}`,
+      characters: `${explanation}, which is invalid for a topic: only ASCII letters, digits, ".", "_" and "-" are allowed`,
+    }
+    throw new AccessInputError(messages[mistake.kind])
   }
-  if (name.includes(',')) throw new AccessInputError(`${explanation}: for several topics, repeat ${option}`)
-  throw new AccessInputError(
-    `${explanation}, which is invalid for a topic: only ASCII letters, digits, ".", "_" and "-" are allowed`,
-  )
+  const { start } = mistake
+  const meant =
+    start === '' ? `for all names: ${option} '*'` : `for names that begin with ${start}: ${option} ${start} --prefix`
+  if (resourceType !== 'topic') return `${explanation}, although it contains an asterisk. Correct syntax ${meant}\n`
+  throw new AccessInputError(`${explanation}, and topic names cannot contain an asterisk; ${meant}`)
 }
 
 /** Describes what an ACL allows or denies, for example `allow read on topic app-…`. */

@@ -145,3 +145,33 @@ test("a person's name is hidden with its field, and with the user", () => {
   const names = ['password', 'full_name', 'name', 'actor'].map((hidden) => nameOf(hidden))
   assert.deepEqual([...names, nameOf('password', { ...what, actor })], ['Ann Lee', '•••', '•••', '•••', undefined])
 })
+
+test('a user is found in the changes of its password, quotas and tokens, but not in other names', () => {
+  const cases = [
+    ['user', 'bob', true],
+    ['quota', 'user=bob', true],
+    ['quota', 'client-id=app,user=bob', true],
+    ['delegation-token', 'User:bob', true],
+    ['quota', 'user=eve,client-id=bob', false],
+    ['topic', 'bob', false],
+  ] as const
+  for (const [type, name, isFound] of cases) {
+    const change = { ...action, activity: 'update', resource: { type, name } } as const
+    const entry = stored({ kind: 'action', actor, action: change }, { timeMs: 1 })
+    for (const user of ['bob', 'User:bob']) assert.equal(matches(entry, { user }), isFound, `${type} ${name}`)
+  }
+})
+
+test('a name that resembles a masked field hides nothing of an event, and still does of a record', () => {
+  const masks = Masks.of({ hidden: ['password', '*secret*'], shown: [] })!
+  for (const name of ['topic:app-secrets', 'topic:password']) {
+    const what = { kind: 'action', actor, action: { ...action, activity: 'create', resource: acl(name) } } as const
+    const record = {
+      offset: 3,
+      timestampMs: 0,
+      value: encodeEvent({ what, timeMs: 1 }, { clusterId: 'c', run, sequence: 7 }),
+    }
+    assert.deepEqual(entryOf(record, masks), entryOf(record))
+  }
+  assert.doesNotMatch(masks.applied('{"name":"app_secret","value":"hunter2"}', 'value').text, /hunter2/)
+})

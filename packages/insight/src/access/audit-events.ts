@@ -9,7 +9,10 @@ import { aclOf, detailsOf, sentenceOf } from './audit-sentences.ts'
 export interface AuditFilter {
   /** Words that must all occur in the sentence, the operation or the address, in any case. */
   readonly text?: string
-  /** Text in the principal, in the name of the person, in one of its groups, or in the principal of an ACL, in any case. */
+  /**
+   * Text in the principal, in the name of the person, in one of its groups, or in the user whose ACL, password, token
+   * or quota is changed, in any case.
+   */
   readonly user?: string
   /** Text in the type or the name of the resource, or in the principal of an ACL, in any case. */
   readonly resource?: string
@@ -60,7 +63,7 @@ export function entryOf(
     const event = JSON.parse(text) as OcsfEvent
     const entry = parsed(event, offset)
     if (masks === null) return described(entry, event)
-    const maskedText = masks.applied(text, 'value').text
+    const maskedText = masks.appliedByNames(text)
     const shown = (maskedText === MASK_TEXT ? {} : JSON.parse(maskedText)) as Partial<OcsfEvent>
     return described(masked(entry, shown), shown)
   } catch {
@@ -136,10 +139,18 @@ export function matches(entry: AuditEntry, filter: AuditFilter): boolean {
   const grantee = entry.acl?.principal ?? ''
   return (
     (kind === undefined || isOfKind(entry, kind)) &&
-    has([entry.user ?? '', entry.fullName ?? '', ...entry.groups, grantee], user) &&
+    has([entry.user ?? '', entry.fullName ?? '', ...entry.groups, grantee, ownerOf(entry)], user) &&
     has([named, grantee], resource) &&
     text.split(/\s+/).every((word) => has([entry.sentence, entry.operation, entry.address ?? ''], word))
   )
+}
+
+/** Returns the principal to which the resource belongs, or an empty string. */
+function ownerOf({ resource }: AuditEntry): string {
+  const { type, name = '' } = resource ?? {}
+  const user =
+    type === 'quota' ? /(?:^|,)user=(.*?)(?:,client-id=|$)/s.exec(name)?.[1] : type === 'user' ? name : undefined
+  return user === undefined ? (type === 'delegation-token' ? name : '') : `User:${user}`
 }
 
 function isOfKind({ kind, activity, status }: AuditEntry, wanted: NonNullable<AuditFilter['kind']>): boolean {

@@ -1,6 +1,13 @@
 /** Rejects quotas that could never apply. The messages name the options of `ottla quota set`. */
 import type { QuotaChange } from '@ottla/client/admin'
+import { quotaNameMistake } from '../access-mistakes.ts'
 import { AccessInputError } from './input-error.ts'
+
+const ENTITIES = [
+  { type: 'user', noun: 'a user name', label: 'user', option: '--every-user' },
+  { type: 'client-id', noun: 'a client id', label: 'client id', option: '--every-client-id' },
+  { type: 'ip', noun: 'an address', label: 'address', option: '--every-address' },
+] as const
 
 export function checkQuotaChange({ entity, values }: QuotaChange): void {
   // Validate the entity only when a quota is set, so that a quota on an invalid entity can still be removed.
@@ -13,19 +20,13 @@ export function checkQuotaChange({ entity, values }: QuotaChange): void {
   }
 }
 
-/**
- * Rejects `<default>`, `*` and ACL-style principals, which brokers would treat as literal names that match no client.
- */
-function checkEntity({ user, 'client-id': clientId, ip }: QuotaChange['entity']): void {
-  const isDefault = (name: string | null | undefined): boolean => name === '<default>' || name === '*'
-  if (isDefault(user))
-    throw new AccessInputError(`"${user}" is not a user name: for the default user quota, use --every-user`)
-  if (isDefault(clientId))
-    throw new AccessInputError(
-      `"${clientId}" is not a client id: for the default client id quota, use --every-client-id`,
-    )
-  if (isDefault(ip))
-    throw new AccessInputError(`"${ip}" is not an address: for the default address quota, use --every-address`)
-  if (user?.startsWith('User:') === true)
-    throw new AccessInputError(`"${user}" is not a user name: use --user ${user.slice(5)}`)
+function checkEntity(entity: QuotaChange['entity']): void {
+  for (const { type, noun, label, option } of ENTITIES) {
+    const name = entity[type] ?? ''
+    const mistake = quotaNameMistake(name, type)
+    if (mistake === null) continue
+    const advice =
+      mistake === 'default' ? `for the default ${label} quota, use ${option}` : `use --user ${name.slice(5)}`
+    throw new AccessInputError(`"${name}" is not ${noun}: ${advice}`)
+  }
 }

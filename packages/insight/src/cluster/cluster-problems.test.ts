@@ -20,7 +20,8 @@ test('lists leaderless topics by name if there are few, and summarizes them if t
     ],
   )
   const [problem, ...others] = withoutLeader(10_000)
-  assert.deepEqual([problem!.values, others], [{ partitions: 20_000, topics: 10_000 }, []])
+  const affected = ['t0', 't1', 't2', 't3', 't4']
+  assert.deepEqual([problem!.values, others], [{ partitions: 20_000, topics: 10_000, affected }, []])
 })
 
 test('advises starting brokers only if a replica of a leaderless partition is on a broker that is down', () => {

@@ -164,7 +164,7 @@ function* leaderless(state: Found): Generator<Finding> {
       advice,
       page: '/topics',
       code: 'topics-without-leader',
-      values: { partitions, topics: found.length, ...values },
+      values: { partitions, topics: found.length, affected: firstOf(found.map(([name]) => name)), ...values },
     }
     return
   }
@@ -225,9 +225,10 @@ function* underReplicatedTopics({ topics, minimums }: Found, symptoms: DiskSympt
   if (found.length === 0) return
   const count = found.reduce((sum, [, one]) => sum + one, 0)
   const [topic] = found[0]!
-  const underMinIsr = topics.flatMap(({ name, partitions }) =>
-    partitions.filter((one) => one.leader >= 0 && isUnderMinIsr(one, minimums?.get(name) ?? 0)),
-  ).length
+  const rejecting = topics.flatMap(({ name, partitions }) =>
+    partitions.filter((one) => one.leader >= 0 && isUnderMinIsr(one, minimums?.get(name) ?? 0)).map(() => name),
+  )
+  const underMinIsr = rejecting.length
   if (underMinIsr === 0 && affected(topics, (one) => one.leader >= 0 && !symptoms.explain(one)).length === 0) return
   const offlineOn = failed.join(', ')
   const sentences = [
@@ -257,6 +258,7 @@ function* underReplicatedTopics({ topics, minimums }: Found, symptoms: DiskSympt
       topic,
       partitions: count,
       topics: found.length,
+      ...(found.length > 1 && { affected: firstOf([...rejecting, ...found.map(([name]) => name)]) }),
       ...(underMinIsr > 0 && { underMinIsr }),
       ...(failed.length > 0 && { offlineOn }),
     },
@@ -332,6 +334,10 @@ function affected(
   return topics
     .map(({ name, partitions }): [string, number] => [name, partitions.filter(isAffected).length])
     .filter(([, count]) => count > 0)
+}
+
+function firstOf(topics: readonly string[]): string[] {
+  return [...new Set(topics)].slice(0, TOPICS_NAMED_MAX)
 }
 
 function partitionsOf(topic: string, count: number): string {

@@ -84,9 +84,10 @@ export async function judgeGroups(access: GroupAccess, names: readonly string[])
       partitions.flatMap(({ topic, partition, lag }) => (lag === null ? [] : [[`${partition} ${topic}`, lag]])),
     ),
     lacksLeader: partitions.some(({ unknown }) => unknown === 'no-leader'),
-    isUnread: partitions.some(
-      ({ committed, lag, waitingMs }) => committed !== null && lag !== null && waitingMs === null,
-    ),
+    // A share group with members is not judged by the age of its records.
+    isUnread:
+      (summary.protocol !== 'share' || summary.members === 0) &&
+      partitions.some(({ committed, lag, waitingMs }) => committed !== null && lag !== null && waitingMs === null),
   }))
 }
 

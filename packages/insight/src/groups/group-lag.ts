@@ -1,7 +1,9 @@
 /** Computes the lag of groups in records and in seconds, with a health status for each partition. */
+
+import { inParallel } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import type { GroupOffset as CommittedOffset } from '@ottla/client/admin'
+import { type GroupOffset as CommittedOffset, describeShareRecords } from '@ottla/client/admin'
 import type { KnownPermissions } from '../access/known-permissions.ts'
 import type { UnknownReason } from '../views.ts'
 import { type CommitHistory, type GroupCommits, RECENT_COMMITS } from './commit-history.ts'
@@ -79,10 +81,13 @@ export async function groupLags(
   groups: readonly LagQuery[],
 ): Promise<ReadonlyMap<string, readonly PartitionLag[] | Error>> {
   const names = groups.map(({ name }) => name)
-  const committed = (await offsetsOfGroups(access.client, names, { timeoutMs: GROUP_MS_MAX })).map((offsets, i) => {
+  const all = await offsetsOfGroups(access.client, names, { timeoutMs: GROUP_MS_MAX })
+  const committed = await inParallel(all.entries(), async ([i, offsets]) => {
     if (offsets instanceof Error) return offsets
     const { name, hasMembers, commits } = groups[i]!
-    return offsets.map((row) => ({ ...row, lag: signedLag(row), group: name, hasMembers, commits }))
+    const rows = offsets.map((row) => ({ ...row, lag: signedLag(row), group: name, hasMembers, commits }))
+    const mayBeInFlight = !commits && hasMembers && rows.some(({ lag }) => (lag ?? 0) > 0)
+    return mayBeInFlight ? await withoutDelayed(access.client, rows) : rows
   })
   const known = committed.flatMap((one) => (one instanceof Error ? [] : [one]))
   const lags: PartitionLag[][] = []
@@ -94,6 +99,17 @@ export async function groupLags(
       return [name, result instanceof Error ? result : (byGroup.get(name) ?? [])]
     }),
   )
+}
+
+/** A record of a share group that is not due yet is no lag. Only the leaders know these, while the group has members. */
+async function withoutDelayed(client: Client, rows: readonly CommittedRow[]): Promise<CommittedRow[]> {
+  const records = await describeShareRecords(client, rows[0]!.group, { timeoutMs: GROUP_MS_MAX }).catch(() => [])
+  const inFlight = new Map(records.map((one) => [`${one.partition} ${one.topic}`, one]))
+  return rows.map((row) => {
+    const own = inFlight.get(`${row.partition} ${row.topic}`)
+    if (own === undefined || (row.lag ?? 0) <= 0) return row
+    return { ...row, lag: Math.max(0, row.lag! - own.delayed), inFlight: own }
+  })
 }
 
 /**
@@ -125,6 +141,7 @@ interface CommittedRow {
    * unknown.
    */
   readonly lag: number | null
+  readonly inFlight?: { readonly locked: number; readonly delayed: number }
 }
 
 async function withHealth({ client, memory }: GroupAccess, rows: readonly CommittedRow[]): Promise<PartitionLag[]> {
@@ -158,6 +175,8 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
       const time = timeOf.get(row) ?? null
       // Only transaction markers follow the committed offset, so the group has read all records.
       if (time === 'none') return [row, CAUGHT_UP]
+      // The oldest record may be one that is not due, so its age says nothing about the others.
+      if ((row.inFlight?.delayed ?? 0) > 0) return [row, row.lag! <= row.inFlight!.locked ? CAUGHT_UP : UNDATED]
       const progress = {
         nowMs,
         lag: row.lag!,
@@ -214,6 +233,7 @@ function needsHistory(oldest: RecordTime, nowMs: number): boolean {
 type PartitionHealth = Pick<PartitionLag, 'waitingMs' | 'verdict' | 'unknown'>
 
 const CAUGHT_UP: PartitionHealth = { waitingMs: 0, verdict: 'fine' }
+const UNDATED: PartitionHealth = { waitingMs: null, verdict: null, unknown: 'no-history' }
 
 /**
  * Returns the group's health status for a partition. If the commit history is unknown, the status is based on the

@@ -146,6 +146,8 @@ export class Masks {
   #budget = { tokens: TOKENS_MAX }
   /** Those of the current text's schema. */
   #otherNames: OtherNames | undefined
+  /** Whether a string of the current text may name a field, or contain fields. */
+  #readsStrings = true
 
   constructor({ hidden: named, shown }: MaskRules) {
     const hidden = named.flatMap(formsOf)
@@ -180,6 +182,16 @@ export class Masks {
     } catch (error) {
       if (error instanceof TooManyTokens) return hidden
       throw error
+    }
+  }
+
+  /** For JSON that the brokers have written. Its strings are names of users and resources, and never those of fields. */
+  appliedByNames(json: string): string {
+    this.#readsStrings = false
+    try {
+      return this.applied(json, 'value').text
+    } finally {
+      this.#readsStrings = true
     }
   }
 
@@ -296,7 +308,7 @@ export class Masks {
   }
 
   #inString(token: string, state: PathState): string {
-    if (!token.startsWith('"')) return token
+    if (!token.startsWith('"') || !this.#readsStrings) return token
     const text = textOf(token)
     if (text === null) return /[{[]/.test(token) ? MASK : token
     const masked = this.#inText(text, state)
@@ -371,7 +383,7 @@ export class Masks {
       if (isObject && (name === null || colon?.trim() !== ':')) return null
       tokens.names = null
       const own = this.#within(container, name)
-      const isName = this.#isHiddenName(tokens.peek(), state) && !this.#hides(own)
+      const isName = this.#readsStrings && this.#isHiddenName(tokens.peek(), state) && !this.#hides(own)
       const mayBeBranch = members.count === 1 && !state.isRoot && /^\p{Lu}/u.test(name!) && !this.#shownNames.has(name!)
       const value = isName ? tokens.next() : this.#value(tokens, own, mayBeBranch)
       after = tokens.next() ?? ''
