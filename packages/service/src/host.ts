@@ -14,7 +14,6 @@ export {
 } from './audit.ts'
 export { admitsToSignIn, guard, isGuess } from './guard.ts'
 export { HttpError } from './http-error.ts'
-export { errorResponse } from './responses.ts'
 export type {
   AccessPolicy,
   ClusterAddress,
@@ -28,5 +27,6 @@ export type {
   Traffic,
 } from './service-config.ts'
 export { type Arrival, serviceRequestOf } from './service-request.ts'
+export { failureResponse, signOutResponse } from './sign-in/passwords.ts'
 export { TrustedProxies } from './trusted-proxies.ts'
 export { originsIn, respondToWebApp } from './web-apps.ts'

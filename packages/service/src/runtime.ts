@@ -26,12 +26,13 @@ import { HttpError, INVALID_TOKEN, isAboutCertificates } from './http-error.ts'
 import { OwnClient } from './own-client.ts'
 import { RequestBody } from './request-body.ts'
 import { RequestMemory } from './request-memory.ts'
-import { errorResponse, withHeaders } from './responses.ts'
+import { withHeaders } from './responses.ts'
 import type { Caller, Service, ServiceContext } from './service.ts'
 import type { ServiceConfig, ServiceRequest } from './service-config.ts'
 import { ServiceMetrics } from './service-metrics.ts'
 import { ServiceSettings } from './service-settings.ts'
 import type { BrowserSignIn } from './sign-in/browser-sign-in.ts'
+import { failureResponse, signOutResponse, withoutPlaceholder } from './sign-in/passwords.ts'
 import { TextResponse } from './text-response.ts'
 import { TokenGuesses } from './token-guesses.ts'
 import { TopicDeniedError } from './topic-access.ts'
@@ -180,7 +181,10 @@ export class ServiceRuntime implements AsyncDisposable {
    * Handles a request, and never rejects. `gone` must abort when the caller has disconnected or has received the whole
    * response, because the caller's client is in use until then.
    */
-  async handle(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
+  async handle(sent: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
+    const signedOut = signOutResponse(sent, this.#config.name)
+    if (signedOut !== null) return await signedOut
+    const request = withoutPlaceholder(sent)
     let permission: string | undefined
     const response = await this.#route(request, gone).catch((error: unknown) => {
       if (error instanceof TopicDeniedError) permission = error.permission
@@ -192,8 +196,11 @@ export class ServiceRuntime implements AsyncDisposable {
     return response
   }
 
-  #failed(error: unknown, { request, gone }: { request: ServiceRequest; gone: AbortSignal }): HttpResponse {
-    const errorReply = errorResponse(error)
+  async #failed(
+    error: unknown,
+    { request, gone }: { request: ServiceRequest; gone: AbortSignal },
+  ): Promise<HttpResponse> {
+    const errorReply = await failureResponse(error, { request, service: this.#config.name })
     if (errorReply.status === 500 && !gone.aborted) {
       const fields = { request: `${request.method} ${request.url.split('?', 1)[0]}`, error }
       this.#logger.error(

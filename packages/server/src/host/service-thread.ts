@@ -15,7 +15,7 @@ import { AuthenticationError } from '@ottla/client/errors'
 import {
   type Arrival,
   admitsToSignIn,
-  errorResponse,
+  failureResponse,
   guard,
   HttpError,
   isGuess,
@@ -23,6 +23,7 @@ import {
   rulesAt,
   type ServiceConfig,
   type ServiceRequest,
+  signOutResponse,
   type Traffic,
 } from '@ottla/service/host'
 import { AuditReceiver, type AuditReceiverOptions, recordRejection } from './audit-channel.ts'
@@ -127,6 +128,8 @@ export class ServiceThread implements AsyncDisposable {
       // An open browser page keeps polling until the HTTP server stops. Starting a new thread for those requests would
       // delay the brokers' shutdown.
       if (this.#isDisposed) throw new HttpError(503, `The ${this.config.name} has stopped`)
+      const signedOut = signOutResponse(request, this.config.name)
+      if (signedOut !== null) return await signedOut
       if (this.#running === null) this.#checkWithoutThread(request)
       return await this.#forward(request, gone)
     } catch (error) {
@@ -135,7 +138,7 @@ export class ServiceThread implements AsyncDisposable {
       const { audit } = this.#options
       const rejection = audit && rejectionOf(request, { status: error.status, user: null })
       if (rejection) recordRejection(rejection, audit)
-      return errorResponse(error)
+      return await failureResponse(error, { request, service: this.config.name })
     }
   }
 

@@ -17,6 +17,8 @@ const TEXTS = {
     usePassword: 'Use a password',
     needsPassword: 'A password is required',
     useProvider: 'Use single sign-on',
+    wrongPassword: 'The user name or the password is missing or wrong',
+    stillSignedIn: 'The browser has kept your password. To sign out, close all its windows',
   },
   zh: {
     signedOut: '你已退出登录',
@@ -27,6 +29,8 @@ const TEXTS = {
     usePassword: '使用密码',
     needsPassword: '需要密码',
     useProvider: '使用单点登录',
+    wrongPassword: '用户名或密码未填写或不正确',
+    stillSignedIn: '浏览器仍保存着你的密码。要退出登录，请关闭它的所有窗口',
   },
 }
 
@@ -77,6 +81,21 @@ export class SignInPages {
       status,
       html`<main><h1>${failed}</h1><p lang="en">${message}</p>${this.#links(again, next)}</main>`,
     )
+  }
+
+  passwordForgotten({ isSignedIn }: { readonly isSignedIn: boolean }): HttpResponse {
+    const { signedOut, stillSignedIn, signIn } = TEXTS[this.#language]
+    const content = isSignedIn
+      ? html`<h1>${stillSignedIn}</h1>`
+      : html`<h1>${signedOut}</h1><a href="${this.#url}">${signIn}</a>`
+    return this.#page(200, html`<main>${content}</main>`)
+  }
+
+  /** Its link requests the same page again. */
+  notAdmitted({ status, message }: { readonly status: number; readonly message: string }): HttpResponse {
+    const { failed, wrongPassword, again } = TEXTS[this.#language]
+    const title = status === 401 ? wrongPassword : failed
+    return this.#page(status, html`<main><h1>${title}</h1><p lang="en">${message}</p><a href="">${again}</a></main>`)
   }
 
   /** Makes the browser ask for a password. It shows the page if the person cancels. */
