@@ -12,6 +12,8 @@ import { PYTHON, run } from './processes.ts'
 /** Chromium without its user interface, because that interface accounts for most of the CPU time of each new page. */
 export const CHROMIUM = '/usr/bin/chromium-headless-shell'
 
+export const FIREFOX = '/usr/bin/firefox-esr'
+
 /** The pattern of the library that shifts a process's clock. */
 export const FAKETIME = '/usr/lib/*/faketime/libfaketime.so.1'
 
@@ -57,6 +59,7 @@ const TOOLS = {
       ).length === 5,
   },
   chromium: { package: 'chromium-headless-shell', works: () => ends(CHROMIUM, ['--version']) },
+  firefox: { package: 'firefox-esr', works: async () => existsSync(FIREFOX) },
   nginx: { package: 'nginx', works: () => ends('/usr/sbin/nginx', ['-v']) },
   'syslog-ng': {
     package: 'syslog-ng-core syslog-ng-mod-http',

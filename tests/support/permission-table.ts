@@ -37,6 +37,7 @@ const RESOURCES: Readonly<Record<string, readonly [Acl['resourceType'], string]>
   "the queue's topic": ['topic', 'q'],
   "the queue's group": ['group', 'q'],
   'the dead-letter topic': ['topic', 'dlq.q'],
+  '`QUEUE.control`': ['topic', 'q.control'],
   'the group `QUEUE.retry-dead`': ['group', 'q.retry-dead'],
   'the transactional id `QUEUE.retry-dead`': ['transactionalId', 'q.retry-dead'],
 }

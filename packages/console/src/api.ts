@@ -1,12 +1,20 @@
 /**
  * The contract between the console's pages and its server: the JSON of each path below `/api/v1`. The pages, the server
  * and the OpenAPI description use these types. The types shared with `ottla top` are in views.ts. Names of topics and
- * groups in paths are percent-encoded.
+ * groups in paths are percent-encoded. URLs cannot have the segments `.` and `..`, so such a group or user is `$.` or `$..`.
  *
  * Offsets are numbers, which are exact up to 2^53. Values of settings and records are strings, to avoid losing
  * precision.
  */
-import type { AclWarning, BrokerSummary, HostSummary, Problem, Rates, StoredPart } from '@ottla/insight/views'
+import type {
+  AclWarning,
+  BrokerSummary,
+  HostSummary,
+  Problem,
+  Rates,
+  StoredPart,
+  SuperUserWarning,
+} from '@ottla/insight/views'
 
 export type * from '@ottla/insight/views'
 
@@ -27,6 +35,8 @@ export interface ClusterOverview {
   readonly user: string | null
   /** The name of the person who has signed in with OpenID Connect. Null for all other callers. */
   readonly signedInAs: string | null
+  /** Set if the caller has sent a password, or the console's token as one. */
+  readonly hasPassword?: true
   /** Whether the server rejects all changes. */
   readonly readOnly: boolean
   /**
@@ -43,6 +53,8 @@ export interface ClusterOverview {
   readonly security?: { readonly tls: boolean; readonly clientCertificate: boolean; readonly mechanism: string | null }
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
+  /** The brokers that accept no new replicas. Absent if none is known. */
+  readonly cordoned?: readonly number[]
   /** The hosts with their totals. Empty unless a host has several brokers. */
   readonly hosts: readonly HostSummary[]
   readonly topics: number
@@ -95,6 +107,12 @@ export interface NewTopic {
   readonly settings?: Readonly<Record<string, string>>
 }
 
+/** The response of `GET /topic-defaults`. The counts are null if the caller could not create the topic. */
+export interface TopicDefaults {
+  readonly partitions: number | null
+  readonly replicationFactor: number | null
+}
+
 /**
  * The response of `GET /topics/NAME`. `DELETE /topics/NAME` deletes the topic, and `POST /topics/NAME/partitions` adds
  * partitions.
@@ -115,6 +133,11 @@ export type DeletionPlan = readonly {
   readonly end: number
   /** Records below this offset are deleted. */
   readonly before: number
+  /**
+   * The number of those records, without transaction markers. Absent if there are too many to count, or the caller may
+   * not read them. There are at most `before - start`.
+   */
+  readonly records?: number
 }[]
 
 export interface Deletion {
@@ -155,6 +178,19 @@ export interface PartitionTotal {
  * Settings that are not listed are unchanged.
  */
 export type SettingChanges = Readonly<Record<string, string | null>>
+
+/**
+ * The response of `POST /topics/NAME/settings/plan` and `POST /brokers/ID/settings/plan`: upper bounds of what the new
+ * settings would delete from today's records, in the topics that the caller may describe.
+ */
+export interface SettingsLoss {
+  /** The topics that may lose records. */
+  readonly topics: readonly string[]
+  /** The records that are too old, that compaction may remove, or whose fate is unknown. */
+  readonly records: number
+  /** The bytes above the new size limit. */
+  readonly bytes: number
+}
 
 /** An entry in the response of `GET /topics/NAME/settings` and `GET /brokers/ID/settings`. */
 export interface Setting {
@@ -261,7 +297,10 @@ export type Bytes = null | { readonly text: string } | { readonly base64: string
 
 /** The response of `GET /groups/NAME/jobs`, which counts the records of a share group by state. */
 export interface JobCounts {
-  /** The number of unfinished jobs that are neither active nor known to be delayed. */
+  /**
+   * The number of unfinished jobs that are neither active nor known to be delayed. It is an upper bound, because it
+   * includes the transaction markers that no worker has passed.
+   */
   readonly waiting: number
   /**
    * The number of jobs that a member has acquired. These jobs are either running or backing off after a failed attempt.
@@ -272,6 +311,11 @@ export interface JobCounts {
   /** The number of dead-lettered jobs, or null if the group has no dead-letter topic. */
   readonly dead: number | null
   readonly deadTopic: string | null
+}
+
+/** The request body of `PATCH /groups/NAME/jobs`. */
+export interface QueueChange {
+  readonly paused: boolean
 }
 
 /** The response of `POST /groups/NAME/jobs/retry`, which moves dead letters back to their topics. */
@@ -287,6 +331,8 @@ export interface RetriedJobs {
 export interface OffsetMove {
   readonly topic?: string
   readonly partition?: number
+  /** Without `topic`: whether to cover all partitions of the group's topics, also those without a commit. */
+  readonly uncommitted?: boolean
   readonly to: { readonly at: 'start' | 'end' } | { readonly timeMs: number } | { readonly offset: number }
 }
 
@@ -554,6 +600,7 @@ export interface AclPlan {
   readonly warnings: readonly AclWarning[]
   /** Sentences about ACLs that are valid, but probably not what was meant. */
   readonly notes: readonly string[]
+  readonly superUsers?: readonly SuperUserWarning[]
 }
 
 /** The response of `GET /acls/explanation`. */
@@ -591,6 +638,8 @@ export interface NewCredential {
   readonly password: string
   /** `SCRAM-SHA-256` or `SCRAM-SHA-512`. Default: the first that the cluster has enabled. */
   readonly mechanism?: string
+  /** With false, an existing user is rejected with 409. With true, a missing one is rejected with 404. */
+  readonly exists?: boolean
 }
 
 export interface StoredCredential {
@@ -605,6 +654,8 @@ export interface QuotaChange {
   readonly names: Readonly<Record<string, string | null>>
   /** The quotas by their names in Kafka, such as `producer_byte_rate`. Null removes a quota. */
   readonly limits: Readonly<Record<string, number | null>>
+  /** With false, an entity that has quotas is rejected with 409. With true, one without is rejected with 404. */
+  readonly exists?: boolean
 }
 
 export interface UserEntry {

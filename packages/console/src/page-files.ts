@@ -35,6 +35,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   preact: 'preact.mjs',
   'preact/hooks': 'hooks.mjs',
   '@ottla/base/json-reader': 'json-reader.ts',
+  '@ottla/insight/access-mistakes': 'access-mistakes.ts',
   '@ottla/insight/client-settings': 'client-settings.ts',
   '@ottla/insight/event-text': 'event-text.ts',
   '@ottla/insight/json-text': 'json-text.ts',

@@ -89,8 +89,8 @@ test('deletes old records as previewed, and reports the timestamp of the oldest 
   assert.equal(await oldest(), 1_000)
   const plan = await console.get<DeletionPlan>('/topics/orders/deletions?before=3000')
   assert.deepEqual(plan, [
-    { partition: 0, start: 0, end: 4, before: 2 },
-    { partition: 1, start: 0, end: 0, before: 0 },
+    { partition: 0, start: 0, end: 4, before: 2, records: 2 },
+    { partition: 1, start: 0, end: 0, before: 0, records: 0 },
   ])
   assert.equal(await oldest(), 1_000)
   await console.get('/topics/orders/deletions', { body: { plan } })

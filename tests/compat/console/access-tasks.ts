@@ -82,7 +82,7 @@ export function accessTasks(started: () => SecuredConsole): void {
     await dialog.getByLabel('Permission').waitFor()
     await press('Tab', 'Tab', 'Tab', 'ArrowDown', 'Tab', 'Tab', 'Space', 'Tab', 'Space')
     await dialog.getByRole('textbox', { name: 'Topic' }).pressSequentially('pay-*')
-    await dialog.getByText('topic names cannot contain an asterisk').waitFor()
+    await dialog.getByText('An asterisk within a name is an ordinary character').waitFor()
     await press('Backspace', 'Tab', 'Space')
     await dialog.getByText(`${principal}: Deny Write on Topic prefix pay-`).waitFor()
     await dialog.getByRole('button', { name: 'Add', exact: true, disabled: false }).press('Enter')

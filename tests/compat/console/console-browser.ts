@@ -60,16 +60,21 @@ export class ConsoleBrowser implements AsyncDisposable {
     return new ConsoleBrowser({ client, port: http.port, browser, stack: stack.move() })
   }
 
-  /** `path` is relative to the standalone console, or the URL of a page of another console. */
-  async open(path: string, options: BrowserContextOptions = {}): Promise<Page> {
-    const { origin, href } = new URL(path, this.origin)
+  /** Its problems are not collected. */
+  async newPage(options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext({
       locale: 'en-US',
       viewport: { width: 1280, height: 800 },
       ...options,
     })
     context.setDefaultTimeout(HANG_MS)
-    const page = await context.newPage()
+    return await context.newPage()
+  }
+
+  /** `path` is relative to the standalone console, or the URL of a page of another console. */
+  async open(path: string, options: BrowserContextOptions = {}): Promise<Page> {
+    const { origin, href } = new URL(path, this.origin)
+    const page = await this.newPage(options)
     page.on('pageerror', (error) => this.problems.push(`${path}: ${error.message}`))
     page.on('console', (message) => {
       // The browser logs every error response, such as a denied list request.

@@ -454,7 +454,7 @@ describe('the console', available, () => {
     await page.getByRole('button', { name: 'Reset offsets' }).click()
     const dialog = page.getByRole('dialog')
     await dialog
-      .getByText(/^replays \d+$/)
+      .getByText(/^replays up to \d+$/)
       .first()
       .waitFor()
     await dialog.getByText('--to earliest --execute').waitFor()

@@ -97,7 +97,7 @@ export function moveTasks(started: () => OperatedCluster): void {
     await page.getByRole('button', { name: 'Cancel', exact: true }).click()
     await page.getByRole('row', { name: /^fleeting/ }).waitFor({ state: 'detached' })
     await startDrain(page, '50')
-    await page.getByText('The moves have ended').waitFor()
+    await page.getByText('The drain of broker 2 has ended.').waitFor()
     await untilUnthrottled('lasting')
     assert.equal(await replicasOf('lasting'), '1')
 
@@ -158,7 +158,7 @@ export function moveTasks(started: () => OperatedCluster): void {
     await dialog.getByText('You need the AlterConfigs permission on the cluster.').waitFor()
     await dialog.getByLabel('Throttle the replication').uncheck()
     await dialog.getByRole('button', { name: 'Start the moves' }).click()
-    await mover.getByText('The moves have ended').waitFor()
+    await mover.getByText('it is unknown whether all are done').waitFor()
     await waitUntil('the move', async () => (await replicasOf('seen')) === '1')
     assert.equal(await replicasOf('unseen'), '2')
     await mover.context().close()

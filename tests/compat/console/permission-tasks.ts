@@ -102,7 +102,10 @@ export function permissionTasks(started: () => SecuredConsole): void {
     }
     await confirm('Delete', { what: 'The committed offsets of', name: GROUP })
     await goTo(page, '/topics/doomed?tab=partitions')
-    await confirm('Delete old records', { what: 'Records to delete: 1. This deletes every record', name: 'doomed' })
+    await confirm('Delete old records', {
+      what: 'Records to delete: at most 1. This deletes every record',
+      name: 'doomed',
+    })
     await confirm('Delete', { what: 'All records of this topic', name: 'doomed' })
     await page.getByText('Topic doomed deleted').waitFor()
     await page.context().close()
@@ -126,7 +129,7 @@ export function permissionTasks(started: () => SecuredConsole): void {
     }
     const dialog = await dialogOf(page, 'New topic')
     await dialog.getByLabel('Name').fill(topic)
-    await dialog.getByRole('spinbutton').fill('1')
+    await dialog.getByLabel(/^Partitions/).fill('1')
     await dialog.getByLabel('Retention').selectOption('-1')
     await runShown(dialog, () => hasSetting('topic', topic, 'retention.ms=-1'))
     await fill(topic, GROUP)

@@ -6,11 +6,12 @@ import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AccessAnswer, Decision } from '../api.ts'
 import { aclText, operationName, resourceText, SelectField, TextField } from './access-parts.ts'
+import { principalText } from './acl-mistakes.ts'
 import { OPERATIONS, RESOURCE_TYPES, type ResourceType, resourceOptions } from './acl-rules.ts'
 import { addressOf, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
-import { Code, Status, Waiting } from './parts.ts'
+import { Caution, Code, Status, Waiting } from './parts.ts'
 import { useDenial, useIsHidden } from './permissions.ts'
 import type { Texts } from './texts-en.ts'
 
@@ -28,7 +29,7 @@ interface Question {
 const GROUPS_SHOWN_MAX = 5
 
 export function ExplainTab(): JSX.Element {
-  const { route } = useConsole()
+  const { t, route } = useConsole()
   const text = (name: string): string => route.query.get(name)?.trim() ?? ''
   const asked: Question = {
     principal: text('principal'),
@@ -38,12 +39,18 @@ export function ExplainTab(): JSX.Element {
     name: text('name'),
     operation: text('operation') || 'all',
   }
-  const answer = useData<AccessAnswer>(isComplete(asked) ? pathOf(asked) : null)
+  const lacksPrincipal = asked.principal === '' && groupsOf(asked).length > 0
+  const mistake = lacksPrincipal ? t.aclMistakes.lacksPrincipal : principalText(asked.principal, t)
+  const answer = useData<AccessAnswer>(isComplete(asked) && mistake === null ? pathOf(asked) : null)
   return h(
     'div',
     { class: 'explain' },
     h(QuestionForm, { asked, onRepeat: answer.reload }),
-    h('div', { 'aria-live': 'polite' }, isComplete(asked) ? h(Answer, { ...answer, asked }) : null),
+    h(
+      'div',
+      { 'aria-live': 'polite' },
+      mistake !== null ? h(Caution, {}, mistake) : isComplete(asked) ? h(Answer, { ...answer, asked }) : null,
+    ),
   )
 }
 
@@ -96,7 +103,12 @@ function QuestionForm({ asked, onRepeat }: { asked: Question; onRepeat: () => vo
         (one) => [one, one === 'all' ? form.eachOperation : operationName(one)] as const,
       ),
     }),
-    h('footer', null, h('button', { type: 'submit', class: 'main', disabled: !isComplete(draft) }, form.ask)),
+    h(
+      'footer',
+      null,
+      isComplete(draft) ? null : h('small', { class: 'dim' }, t.missing.field(t.name)),
+      h('button', { type: 'submit', class: 'main', disabled: !isComplete(draft) }, form.ask),
+    ),
   )
 }
 

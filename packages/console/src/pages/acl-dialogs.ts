@@ -6,10 +6,10 @@ import { type ComponentChildren, h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { AclChange, AclEntry, AclPlan } from '../api.ts'
 import { aclText, Check, operationName, resourceText, SelectField, TextField } from './access-parts.ts'
+import { reviewOf } from './acl-mistakes.ts'
 import {
   type AclDraft,
   aclCommand,
-  isComplete,
   OPERATIONS,
   RESOURCE_TYPES,
   type ResourceType,
@@ -40,16 +40,28 @@ const EMPTY: AclDraft = {
   operations: [],
 }
 
-export function AddAclsDialog(props: DialogProps): JSX.Element {
+export function AddAclsDialog(props: DialogProps & { existing: readonly AclEntry[] }): JSX.Element {
   const { t } = useConsole()
   const [draft, setDraft] = useState(EMPTY)
   const change = (changes: Partial<AclDraft>): void => setDraft((last) => ({ ...last, ...changes }))
   const rule = ruleOf(draft)
   const named = typesOf(draft).filter((type) => type !== 'cluster')
   const form = t.aclForm
+  const { refusal, hints } = reviewOf(rule, t)
+  const lacksGroup = draft.preset === 'consumer' && rule.topic !== undefined && rule.group === undefined
+  const hasResource = rule.cluster === true || named.some((type) => type in rule)
+  const emptyField =
+    rule.principal === ''
+      ? t.principal
+      : !hasResource
+        ? form.types[named[0]!]!
+        : (rule.allow ?? rule.deny)!.length === 0
+          ? form.operations
+          : null
+  const missing = emptyField === null ? null : t.missing.field(emptyField)
   return h(
     AclDialog,
-    { ...props, change: { add: rule }, principal: rule.principal, isComplete: isComplete(rule) },
+    { ...props, change: { add: rule }, principal: rule.principal, refusal, missing },
     h(Choice<AclDraft['preset']>, {
       label: form.preset,
       value: draft.preset,
@@ -81,6 +93,7 @@ export function AddAclsDialog(props: DialogProps): JSX.Element {
       value: draft.host,
       onInput: (host) => change({ host }),
     }),
+    [...hints, ...(lacksGroup ? [t.aclMistakes.lacksGroup] : [])].map((text) => h(Caution, { key: text }, text)),
   )
 }
 
@@ -138,7 +151,7 @@ export function RemoveAclDialog({ acl, count, ...props }: DialogProps & { acl: A
   const { principal } = acl
   return h(
     AclDialog,
-    { ...props, change: isAll ? { removePrincipal: principal } : { remove: acl }, principal, isComplete: true },
+    { ...props, change: isAll ? { removePrincipal: principal } : { remove: acl }, principal },
     count < 2 ? null : h(Check, { label: t.aclForm.removeAll(format.count(count)), checked: isAll, onChange: setAll }),
   )
 }
@@ -146,19 +159,28 @@ export function RemoveAclDialog({ acl, count, ...props }: DialogProps & { acl: A
 interface AclDialogProps extends DialogProps {
   readonly change: AclChange
   readonly principal: string
-  readonly isComplete: boolean
+  readonly refusal?: string | null
+  readonly missing?: string | null
+  /** The ACLs that an addition leaves as they are. */
+  readonly existing?: readonly AclEntry[]
   readonly children?: ComponentChildren
 }
 
-function AclDialog({ change, principal, isComplete, onClose, onDone, children }: AclDialogProps): JSX.Element {
+function AclDialog(props: AclDialogProps): JSX.Element {
+  const { change, principal, refusal = null, missing = null, existing = [], onClose, onDone, children } = props
   const { t, format } = useConsole()
-  const { plan, failure, isCurrent, renew } = usePreview<AclPlan>('acls/plan', isComplete ? change : null)
+  const { plan, failure, isCurrent, renew } = usePreview<AclPlan>(
+    'acls/plan',
+    (refusal ?? missing) === null ? change : null,
+  )
+  const known = new Set(existing.filter((acl) => acl.principal === principal).map((acl) => aclText(acl, t)))
+  const isNew = (acl: AclEntry): boolean => !known.has(aclText(acl, t))
   const form = t.aclForm
   const isRemoval = !('add' in change)
   const run = async (): Promise<string> => {
     // A failed change may have been applied in part.
-    const { length } = await fetchJson<AclEntry[]>('acls', { method: 'PATCH', body: change }).finally(onDone)
-    return (isRemoval ? form.removed : form.added)(format.count(length))
+    const acls = await fetchJson<AclEntry[]>('acls', { method: 'PATCH', body: change }).finally(onDone)
+    return (isRemoval ? form.removed : form.added)(format.count(acls.filter(isNew).length))
   }
   const lockOut = plan?.warnings.find(({ kind }) => kind === 'locks-out')
   const losses = [...(isRemoval ? [form.removalExplained] : []), ...(lockOut ? [form.locksOut(lockOut.certain)] : [])]
@@ -169,17 +191,25 @@ function AclDialog({ change, principal, isComplete, onClose, onDone, children }:
       action: isRemoval ? form.remove : form.confirm,
       command: aclCommand(change),
       destroys: losses.length === 0 ? undefined : { what: losses.join(' '), name: principal },
-      ready: isCurrent && plan !== null && plan.acls.length > 0,
+      refusal,
+      missing:
+        missing ?? (!isCurrent || plan === null ? t.missing.preview : plan.acls.some(isNew) ? null : t.missing.change),
       run,
       onClose,
     },
     children,
     failure === null ? null : h(Failure, { failure, retry: renew }),
-    plan === null ? null : h(Plan, { plan }),
+    plan === null ? null : h(Plan, { plan, isNew }),
   )
 }
 
-function Plan({ plan: { acls, warnings, notes } }: { plan: AclPlan }): JSX.Element {
+function Plan({
+  plan: { acls, warnings, notes },
+  isNew,
+}: {
+  plan: AclPlan
+  isNew: (acl: AclEntry) => boolean
+}): JSX.Element {
   const { t, format } = useConsole()
   const form = t.aclForm
   const ofResources = warnings.flatMap(({ kind, certain, ...resource }) =>
@@ -187,7 +217,10 @@ function Plan({ plan: { acls, warnings, notes } }: { plan: AclPlan }): JSX.Eleme
   )
   const within = (texts: readonly string[], max: number): readonly string[] =>
     texts.length <= max ? texts : [...texts.slice(0, max), form.more(format.count(texts.length - max))]
-  const lines = acls.length === 0 ? [form.alreadyRemoved] : acls.map((acl) => aclText(acl, t))
+  const lines =
+    acls.length === 0
+      ? [form.alreadyRemoved]
+      : acls.map((acl) => (isNew(acl) ? aclText(acl, t) : form.exists(aclText(acl, t))))
   return h(
     'div',
     { class: 'acl-plan' },
@@ -196,6 +229,8 @@ function Plan({ plan: { acls, warnings, notes } }: { plan: AclPlan }): JSX.Eleme
       { class: 'plan', tabIndex: 0, 'aria-label': t.plan },
       within(lines, ACLS_SHOWN_MAX).map((line) => h('li', { key: line }, line)),
     ),
-    [...within(ofResources, WARNINGS_SHOWN_MAX), ...notes].map((text) => h(Caution, { key: text }, text)),
+    [...within(ofResources, WARNINGS_SHOWN_MAX), ...notes.filter((text) => !text.startsWith('"'))].map((text) =>
+      h(Caution, { key: text }, text),
+    ),
   )
 }

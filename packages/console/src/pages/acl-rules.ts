@@ -64,11 +64,6 @@ export function ruleOf(draft: AclDraft): AclRule {
   }
 }
 
-export function isComplete(rule: AclRule): boolean {
-  const hasResource = rule.cluster === true || NAMED_TYPES.some((type) => type in rule)
-  return rule.principal !== '' && hasResource && (rule.allow ?? rule.deny ?? []).length > 0
-}
-
 /** Returns null for an ACL that the options of the command cannot name, such as one for a delegation token. */
 export function aclCommand(change: AclChange): string | null {
   if ('removePrincipal' in change) return ottlaCommand('acl remove', change.removePrincipal)

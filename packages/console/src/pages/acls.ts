@@ -63,7 +63,7 @@ export function AclsTab(): JSX.Element {
       rowClass: (acl) => (groups.get(acl.principal)![0] === acl ? 'first' : 'further'),
       empty: data.length === 0 ? t.noAcls : t.aclForm.noMatch,
     }),
-    open === 'add' ? h(AddAclsDialog, dialog) : null,
+    open === 'add' ? h(AddAclsDialog, { ...dialog, existing: data }) : null,
     open === null || open === 'add'
       ? null
       : h(RemoveAclDialog, {

@@ -13,6 +13,8 @@ export class HttpError extends Error {
   /** The HTTP status, or 0 if there was no response. */
   readonly status: number
   readonly code: string | null
+  /** Whether the page goes on trying by itself. */
+  isRetried = false
 
   constructor(message: string, { status, code }: { status: number; code: string | null }) {
     super(message)
@@ -35,7 +37,7 @@ export function noResponseError(): HttpError {
 
 export async function fetchJson<T>(path: string, request: ApiRequest = {}): Promise<T> {
   const response = await fetchOk(path, request)
-  const text = await response.text()
+  const text = await response.text().catch(() => Promise.reject(noResponseError()))
   return (text.trim() === '' ? null : JSON.parse(text)) as T
 }
 

@@ -183,6 +183,7 @@ function currentRoute(): Route {
 }
 
 function decoded(part: string): string {
+  if (part === '$.' || part === '$..') return part.slice(1)
   try {
     return decodeURIComponent(part)
   } catch {

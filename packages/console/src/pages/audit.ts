@@ -3,13 +3,14 @@
  * the page's URL.
  */
 import { h, type JSX } from 'preact'
+import { useState } from 'preact/hooks'
 import type { AuditEntry, AuditPage as Found, RecordRow } from '../api.ts'
 import { useParameter } from './access-parts.ts'
-import { LAST_INPUT_TIME, nowMs, timeOfInput } from './browser.ts'
+import { timeOfInput } from './browser.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import type { Format } from './format.ts'
-import { Caution, Code, Dialog, Field, Status, Waiting } from './parts.ts'
+import { Caution, Code, Dialog, Field, Status, TimeField, Waiting } from './parts.ts'
 import { type Column, table } from './table.ts'
 import type { Texts } from './texts-en.ts'
 import { usePageTitle } from './title.ts'
@@ -23,8 +24,9 @@ export function AuditPage(): JSX.Element {
   usePageTitle(t.audit.title)
   const filter = Object.fromEntries(FILTERS.map((name) => [name, route.query.get(name) ?? '']))
   const search = { ...filter, before: route.query.get('before') }
+  const isReversed = Number(filter['from']) > Number(filter['until'] || Number.NaN)
   const { data, failure, atMs, reload } = useData<Found>(
-    addressOf(['audit'], { ...search, kind: kindOf(filter['kind']!) }),
+    isReversed ? null : addressOf(['audit'], { ...search, kind: kindOf(filter['kind']!) }),
   )
   return h(
     'div',
@@ -32,9 +34,11 @@ export function AuditPage(): JSX.Element {
     h('header', { class: 'title' }, h('h1', null, t.audit.title)),
     h(FilterForm, { filter, onRepeat: reload }),
     // An earlier result of the same search would lack the newest events.
-    data === null || failure !== null || atMs === null
-      ? h(Waiting, { failure, retry: reload })
-      : [h(Recording, { found: data }), data.access === 'readable' ? h(Events, { found: data, search }) : null],
+    isReversed
+      ? h(Caution, {}, t.audit.reversed)
+      : data === null || failure !== null || atMs === null
+        ? h(Waiting, { failure, retry: reload })
+        : [h(Recording, { found: data }), data.access === 'readable' ? h(Events, { found: data, search }) : null],
   )
 }
 
@@ -70,11 +74,7 @@ function FilterForm({ filter, onRepeat }: { filter: Search; onRepeat: () => void
   const time = (name: string, label: string): JSX.Element => {
     const ms = /^\d{1,14}$/.test(filter[name] ?? '') ? Number(filter[name]) : null
     const defaultValue = ms === null ? '' : format.time(ms).slice(0, 16).replace(' ', 'T')
-    return input(name, `${label} (${format.zone(nowMs())})`, {
-      type: 'datetime-local',
-      max: LAST_INPUT_TIME,
-      defaultValue,
-    })
+    return h(Bound, { key: `${name} ${filter[name]} ${format.isUtc}`, name, label, defaultValue })
   }
   return h(
     'form',
@@ -99,6 +99,11 @@ function FilterForm({ filter, onRepeat }: { filter: Search; onRepeat: () => void
   )
 }
 
+function Bound({ defaultValue, ...field }: Record<'name' | 'label' | 'defaultValue', string>): JSX.Element {
+  const [value, onInput] = useState(defaultValue)
+  return h(TimeField, { ...field, value, onInput })
+}
+
 /** Says what is known to be missing from the trail, and what cannot be confirmed. */
 function Recording({ found: { access, topic, recording, notRecording, unconfirmed } }: { found: Found }): JSX.Element {
   const { audit: texts } = useConsole().t
@@ -121,7 +126,7 @@ function Events({ found, search }: { found: Found; search: Search }): JSX.Elemen
   const { events, read, reachedMs, cursor, topic } = found
   const [opened, setOpened] = useParameter('event')
   const gaps = events.filter(({ kind }) => kind === 'gap').length
-  const reached = reachedMs === null ? null : format.time(reachedMs).slice(0, 19)
+  const reached = reachedMs === null ? null : format.stamp(reachedMs)
   const older = cursor === null ? null : addressOf(['audit'], { ...search, before: String(cursor) })
   const link = older === null ? null : h('a', { href: older }, t.audit.older)
   return h(
@@ -163,7 +168,7 @@ function columnsOf(t: Texts, format: Format): Column<AuditEntry>[] {
   const texts = t.audit
   const what = (entry: AuditEntry): string => {
     const { kind, count, sinceMs } = entry
-    const since = kind === 'gap' && sinceMs !== null ? `, ${texts.since(format.time(sinceMs).slice(0, 19))}` : ''
+    const since = kind === 'gap' && sinceMs !== null ? `, ${texts.since(format.stamp(sinceMs))}` : ''
     return `${texts.sentence(entry)}${(count ?? 1) > 1 ? ` × ${format.count(count)}` : ''}${since}`
   }
   const outcome = ({ kind, status, code }: AuditEntry): JSX.Element => {
@@ -176,9 +181,9 @@ function columnsOf(t: Texts, format: Format): Column<AuditEntry>[] {
     {
       id: 'time',
       title: t.time,
-      width: '10.5rem',
+      width: '13.5rem',
       phone: 'name',
-      cell: ({ timeMs }) => format.time(timeMs).slice(0, 19),
+      cell: ({ timeMs }) => format.stamp(timeMs),
     },
     { id: 'event', title: texts.what, phone: 'fact', cell: (entry) => h('bdi', null, what(entry)) },
     { id: 'address', title: t.host, width: '9.5rem', cell: ({ address }) => address ?? '–' },

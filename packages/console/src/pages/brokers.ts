@@ -5,11 +5,11 @@ import { addressOf, useConsole } from './console-context.ts'
 import { DISK_SHARE_LOW, DiskBar } from './disk-bar.ts'
 import type { Format } from './format.ts'
 import { planAddress } from './move-plan.ts'
-import { Moves, useSeesMoves } from './moves.ts'
+import { Cordons, Moves, useSeesMoves } from './moves.ts'
 import { HiddenTopicsNote } from './omissions.ts'
 import { Icon, LoadingPage, Status } from './parts.ts'
 import { useIsHidden } from './permissions.ts'
-import { missingBrokers, problemText, unresponsiveBrokers } from './problem-text.ts'
+import { AffectedTopics, missingBrokers, problemText, unresponsiveBrokers } from './problem-text.ts'
 import { SettingsList } from './settings.ts'
 import { type Column, table } from './table.ts'
 import type { Texts } from './texts-en.ts'
@@ -53,6 +53,7 @@ export function BrokersPage(): JSX.Element {
       columns: columnsOf(cluster, { t, format }),
     }),
     omitted.length === 0 ? h(HiddenTopicsNote, {}) : null,
+    h(Cordons, {}),
     h(Moves, {}),
     problems.length === 0 ? null : h('h2', null, t.unhealthyPartitions),
     problems.length === 0
@@ -63,7 +64,12 @@ export function BrokersPage(): JSX.Element {
           problems.map((problem) => {
             const { message, advice } = problemText(problem, t)
             const href = problem.page!.replace(/^\//, '')
-            return h('li', { key: message }, h('a', { href }, message), h('span', null, advice))
+            return h(
+              'li',
+              { key: message },
+              h('a', { href }, message),
+              h('span', null, advice, h(AffectedTopics, problem.values)),
+            )
           }),
         ),
   )
@@ -114,7 +120,7 @@ function columnsOf(cluster: ClusterOverview, { t, format }: { t: Texts; format: 
       phone: 'end',
       cell: (row) => ('id' in row ? h(BrokerState, { broker: row }) : h(HostState, { host: row.totals })),
     },
-    { id: 'address', title: t.address, cell: ({ address }) => address },
+    { id: 'address', title: t.address, cell: ({ address }) => h(Address, { address }) },
     ...(hasRacks ? [rack] : []),
     {
       id: 'busy',
@@ -165,6 +171,12 @@ function columnsOf(cluster: ClusterOverview, { t, format }: { t: Texts; format: 
   ]
 }
 
+/** A long host name is shortened, but not the port, by which the brokers of a host differ. */
+function Address({ address }: { address: string }): JSX.Element {
+  const [, host, port] = /^(.*?)(:\d+)?$/.exec(address)!
+  return h('span', { class: 'address', title: address }, h('span', null, host), port)
+}
+
 function HostState({ host: { brokers, down } }: { host: HostSummary }): JSX.Element {
   const { t, isOld } = useConsole()
   if (isOld) return h(Status, { level: 'warning' }, t.unknown)
@@ -187,6 +199,7 @@ function BrokerState({ broker }: { broker: Pick<BrokerSummary, 'id' | 'problem'>
   if (isOld) return h(Status, { level: 'warning' }, t.unknown)
   if (cluster !== null && unresponsiveBrokers(cluster).includes(id)) return h(Status, { level: 'bad' }, t.brokerMissing)
   if (problem !== null) return h(Status, { level: 'bad' }, problem)
+  if (cluster?.cordoned?.includes(id)) return h(Status, { level: 'warning' }, t.cordoned)
   return h(
     Status,
     { level: 'good' },

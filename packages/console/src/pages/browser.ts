@@ -40,6 +40,8 @@ export interface ApiRequest {
 
 /** Sends a request to the API. `path` is one of the paths in api.ts, without the leading slash. */
 export async function fetchApi(path: string, { method = 'GET', body, signal }: ApiRequest = {}): Promise<Response> {
+  // After a sign-out, a request would make the browser ask for a password.
+  if ('leaving' in document.documentElement.dataset) throw new Error('The page is about to be left')
   const content =
     body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
   return await fetch(new URL(`api/v1/${path}`, document.baseURI), {
@@ -82,13 +84,13 @@ export function signInAgain(): void {
 }
 
 /**
- * Ends the session, forgets what this tab has stored, and leaves the console. Resolves with false if the server has not
- * ended it.
+ * Ends the session or makes the browser forget its password, clears what this tab has stored, and leaves the console.
+ * Resolves with false if the user is still signed in.
  */
-export async function signOut(): Promise<boolean> {
+export async function signOut({ hasPassword }: { readonly hasPassword: boolean }): Promise<boolean> {
   document.documentElement.dataset['leaving'] = ''
-  const response = await fetch(new URL('oidc/sign-out', document.baseURI), { method: 'POST' }).catch(() => null)
-  if (response?.ok !== true) {
+  const url = await (hasPassword ? forgetPassword() : endSession()).catch(() => null)
+  if (url === null) {
     delete document.documentElement.dataset['leaving']
     return false
   }
@@ -97,8 +99,24 @@ export async function signOut(): Promise<boolean> {
   } catch {
     // Storage is disabled, so there is nothing to forget.
   }
-  leaveFor(((await response.json()) as { url: string }).url)
+  leaveFor(new URL(url, document.baseURI))
   return true
+}
+
+/** Resolves with the page to open next. */
+async function endSession(): Promise<string | null> {
+  const response = await fetch(new URL('oidc/sign-out', document.baseURI), { method: 'POST' })
+  return response.ok ? ((await response.json()) as { url: string }).url : null
+}
+
+/** Replaces the password with the placeholder of the service's passwords.ts. `fetch` cannot change what a browser keeps. */
+function forgetPassword(): Promise<string | null> {
+  const { promise, resolve } = Promise.withResolvers<string | null>()
+  const request = new XMLHttpRequest()
+  request.open('GET', new URL('sign-out', document.baseURI), true, 'signed-out', 'signed-out')
+  request.addEventListener('loadend', () => resolve(request.status === 200 ? 'signed-out' : null))
+  request.send()
+  return promise
 }
 
 function leaveFor(url: URL | string): void {

@@ -3,7 +3,7 @@
  * rejects the change.
  */
 import { type ComponentChildren, h, type JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useId, useState } from 'preact/hooks'
 import { HttpError } from './api-client.ts'
 import { useConsole } from './console-context.ts'
 import { Caution, Code, Dialog, Failure, Field, inputOf } from './parts.ts'
@@ -27,8 +27,8 @@ export interface ChangeDialogProps {
    * button.
    */
   readonly refusal?: string | null
-  /** Whether the confirmation button is enabled. */
-  readonly ready?: boolean
+  /** What the user must still enter or wait for. It is shown beside the confirmation button, and disables it. */
+  readonly missing?: string | null
   readonly children?: ComponentChildren
 }
 
@@ -37,17 +37,22 @@ export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
   const [running, setRunning] = useState(false)
   const [failure, setFailure] = useState<HttpError | null>(null)
   const [typed, setTyped] = useState('')
-  const { ready = true, destroys, refusal = null, onClose } = props
+  const { destroys, refusal = null, onClose } = props
   const isConfirmed = destroys === undefined || typeable(typed) === typeable(destroys.name)
-  const disabled = running || !ready || !isConfirmed || refusal !== null
+  const id = useId()
+  const missing = running ? t.working : (props.missing ?? (isConfirmed ? null : t.missing.confirmation))
+  const disabled = missing !== null || refusal !== null
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
     setRunning(true)
+    setFailure(null)
     try {
       notify(await props.run())
       onClose()
     } catch (error) {
-      setFailure(error instanceof HttpError ? error : new HttpError(String(error), { status: 0, code: null }))
+      const isLost = error instanceof HttpError && error.status === 0 && error.message === ''
+      const message = isLost ? t.outcomeUnknown : String(error)
+      setFailure(error instanceof HttpError && !isLost ? error : new HttpError(message, { status: 0, code: null }))
       setRunning(false)
     }
   }
@@ -81,8 +86,13 @@ export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
       h(
         'footer',
         null,
+        h('small', { id, class: 'dim' }, refusal === null ? missing : null),
         h('button', { type: 'button', onClick: onClose }, t.cancel),
-        h('button', { type: 'submit', class: destroys === undefined ? 'main' : 'danger', disabled }, props.action),
+        h(
+          'button',
+          { type: 'submit', class: destroys === undefined ? 'main' : 'danger', disabled, 'aria-describedby': id },
+          props.action,
+        ),
       ),
     ),
   )

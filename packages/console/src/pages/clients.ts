@@ -130,7 +130,7 @@ export function CompletenessNote({ found, of }: { found: Completeness; of: strin
   })
   const text = [...new Set(sentences), ...(hasHiddenTopics ? [t.onlyVisibleTopics] : [])].join(' ')
   if (completeSinceMs === null) return h(Caution, {}, `${t.clients.incomplete} ${text}`)
-  const since = `${format.time(completeSinceMs).slice(0, 19)} ${format.zone(completeSinceMs)}`
+  const since = format.stamp(completeSinceMs)
   return h('p', { class: 'dim note' }, `${t.clients.completeSince(since)} ${text}`)
 }
 

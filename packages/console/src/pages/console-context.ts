@@ -42,10 +42,15 @@ export function addressOf(
   const set = Object.entries(query).filter((entry): entry is [string, string] => entry[1] != null && entry[1] !== '')
   const search = new URLSearchParams(set).toString()
   // An empty relative URL would refer to the current page.
-  return `${path.map(encodeURIComponent).join('/') || './'}${search === '' ? '' : `?${search}`}`
+  return `${path.map(segmentOf).join('/') || './'}${search === '' ? '' : `?${search}`}`
 }
 
 /** Builds an API path from its segments. */
 export function apiPath(...parts: readonly (string | number)[]): string {
-  return parts.map(encodeURIComponent).join('/')
+  return parts.map(segmentOf).join('/')
+}
+
+/** A URL cannot have the segments `.` and `..`, even encoded. The prefix is otherwise always encoded. */
+function segmentOf(part: string | number): string {
+  return part === '.' || part === '..' ? `$${part}` : encodeURIComponent(part)
 }

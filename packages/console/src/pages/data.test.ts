@@ -18,7 +18,13 @@ const EXPIRED = { message: 'Sign in', code: 'SIGN_IN_REQUIRED' }
 async function open<T>(t: TestContext, useHook: () => T, stream?: ReadableStream) {
   const page = { value: null as T, refusal: null as object | null, requests: 0, change, wait }
   const events = { addEventListener() {}, removeEventListener() {} }
-  const document = { ...events, baseURI: 'https://kafka.example.com/', hidden: false, querySelector: () => ({}) }
+  const document = {
+    ...events,
+    baseURI: 'https://kafka.example.com/',
+    hidden: false,
+    documentElement: { dataset: {} },
+    querySelector: () => ({}),
+  }
   Object.assign(globalThis, { document })
   t.mock.timers.enable({ apis: ['setTimeout'] })
   t.mock.method(globalThis, 'fetch', async () => {
@@ -142,4 +148,21 @@ test('a paused live view keeps the newest 1,000 records, and reports the others 
   assert.equal(page.value.waiting, 1_000)
   await page.change(() => page.value.pause(false))
   assert.deepEqual([shown().offsets.length, shown().offsets[0], page.value.skipped], [1_000, 1_002, 3])
+})
+
+test('a sorted list gets the figures of all its rows, in requests that the server accepts', async (t) => {
+  const page = await open(t, () => useStats('topic-figures'))
+  const rows = (count: number, length: number) =>
+    Array.from({ length: count }, (_, i) => ({ name: `${i}`.padStart(length, 'x') }))
+  for (const [sorted, requests] of [
+    [rows(201, 3), 3],
+    [rows(60, 249), 3],
+    [[], 0],
+  ] as const) {
+    page.requests = 0
+    await page.change(() => page.value[1]([], sorted))
+    for (let turns = 0; turns < requests; turns++) await page.change(() => {})
+    await page.wait()
+    assert.deepEqual([page.requests, page.value[2]], [requests, 0])
+  }
 })

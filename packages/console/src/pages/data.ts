@@ -4,6 +4,9 @@ import { fetchJson, HttpError, noResponseError } from './api-client.ts'
 import { after, nowMs } from './browser.ts'
 import { useConsole } from './console-context.ts'
 
+/** The interval for what only people change, such as settings and users. */
+export const CHANGES_EVERY_MS = 5_000
+
 const RESPONSES_MAX = 200
 /**
  * A request that fails with this status is never retried automatically, because each retry makes the browser prompt for
@@ -21,6 +24,8 @@ const REQUEST_MS_MAX = 60_000
 const AGAIN_MS = 5_000
 /** The maximum number of names that the server accepts in one request. */
 const NAMES_MAX = 100
+/** Proxies limit the first line of a request to 8 KiB. */
+const QUERY_LENGTH_MAX = 7_000
 
 export interface Loaded<T> {
   /**
@@ -54,6 +59,7 @@ export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
     let cancel = () => {}
     const fail = (failure: HttpError): void => {
       const isGone = GONE.includes(failure.status) && !failure.needsSignIn
+      failure.isRetried = failure.status === 0
       if (isGone) responses.delete(path)
       setResult((last) => {
         const { data, atMs } = last.path === path && !isGone ? last : { data: null, atMs: null }
@@ -176,38 +182,77 @@ interface Named {
 }
 
 /**
- * Polls the expensive columns of a list for the visible rows. Returns the known values by name, and the function that
- * sets the visible rows.
+ * Polls the expensive columns of a list. Returns the known values by name, the function that sets the rows which need
+ * them, and the number of rows that the sorting still waits for.
  */
-export function useStats<T extends Named>(path: string): [ReadonlyMap<string, T>, (rows: readonly Named[]) => void] {
+export function useStats<T extends Named>(
+  path: string,
+): [ReadonlyMap<string, T>, (visible: readonly Named[], sorted?: readonly Named[]) => void, number] {
   const [stats, setStats] = useState<ReadonlyMap<string, T>>(new Map())
-  const [names, setNames] = useState('')
+  const [wanted, setWanted] = useState({ visible: '[]', sorted: '[]' })
+  const store = (asked: readonly string[], found: readonly T[]): void => {
+    // Values that could not be renewed are dropped, because they would look current.
+    const others = (last: ReadonlyMap<string, T>) => [...last].filter(([name]) => !asked.includes(name))
+    setStats((last) => new Map([...others(last), ...found.map((one) => [one.name, one] as const)]))
+  }
+  useRounds(path, { names: wanted.visible, store })
+  const pending = useRounds(path, { names: wanted.sorted, store })
+  const setRows = useCallback((visible: readonly Named[], sorted: readonly Named[] = []) => {
+    const textOf = (rows: readonly Named[]): string => JSON.stringify(rows.map(({ name }) => name).sort())
+    const next = { visible: textOf(visible), sorted: textOf(sorted) }
+    setWanted((last) => (last.visible === next.visible && last.sorted === next.sorted ? last : next))
+  }, [])
+  return [stats, setRows, pending]
+}
+
+/**
+ * Requests all names, which are JSON, again and again. A round of many requests is followed by a longer pause. Returns
+ * the number of names that the first round has not reached.
+ */
+function useRounds<T>(
+  path: string,
+  { names, store }: { readonly names: string; readonly store: (asked: readonly string[], found: readonly T[]) => void },
+): number {
+  const [pending, setPending] = useState(0)
   useEffect(() => {
-    if (names === '') return
+    const all: string[] = JSON.parse(names)
+    const batches = batchesOf(all)
     const leaving = new AbortController()
     let cancel = () => {}
     const load = async (): Promise<void> => {
-      const query = new URLSearchParams(names.split('\n').map((name) => ['name', name]))
-      const request = fetchJson<readonly T[]>(`${path}?${query}`, { signal: leaving.signal })
-      const found = await request.catch((error: Partial<HttpError>): readonly T[] | null => {
-        return error.status === UNAUTHORIZED && error.needsSignIn !== true ? null : []
-      })
-      if (leaving.signal.aborted || found === null) return
-      // Values that could not be renewed are dropped, because they would look current.
-      const asked = query.getAll('name')
-      const others = (last: ReadonlyMap<string, T>) => [...last].filter(([name]) => !asked.includes(name))
-      setStats((last) => new Map([...others(last), ...found.map((one) => [one.name, one] as const)]))
-      cancel = whenVisible(STATS_EVERY_MS, () => void load())
+      for (const batch of batches) {
+        const query = new URLSearchParams(batch.map((name) => ['name', name]))
+        const request = fetchJson<readonly T[]>(`${path}?${query}`, { signal: leaving.signal })
+        const found = await request.catch((error: Partial<HttpError>): readonly T[] | null => {
+          return error.status === UNAUTHORIZED && error.needsSignIn !== true ? null : []
+        })
+        if (leaving.signal.aborted || found === null) return
+        store(batch, found)
+        setPending((last) => Math.max(0, last - batch.length))
+      }
+      cancel = whenVisible(batches.length * STATS_EVERY_MS, () => void load())
     }
-    void load()
+    setPending(all.length)
+    if (all.length > 0) void load()
     return () => {
       leaving.abort()
       cancel()
     }
   }, [path, names])
-  const setVisible = useCallback((rows: readonly Named[]) => {
-    const visible = rows.slice(0, NAMES_MAX).map(({ name }) => name)
-    setNames(visible.join('\n'))
-  }, [])
-  return [stats, setVisible]
+  return pending
+}
+
+function batchesOf(names: readonly string[]): string[][] {
+  const batches: string[][] = []
+  let length = Number.POSITIVE_INFINITY
+  for (const name of names) {
+    const own = `&${new URLSearchParams({ name })}`.length
+    if (length + own > QUERY_LENGTH_MAX || batches.at(-1)!.length === NAMES_MAX) {
+      batches.push([])
+      length = 0
+    }
+    batches.at(-1)!.push(name)
+    length += own
+  }
+  return batches
 }

@@ -6,12 +6,12 @@ import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { DeletionPlan } from '../api.ts'
 import { fetchJson } from './api-client.ts'
-import { isoTime, LAST_INPUT_TIME, nowMs, timeOfInput } from './browser.ts'
+import { isoTime, nowMs, timeOfInput } from './browser.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { DAY_MS, ottlaCommand } from './format.ts'
-import { Caution, Failure, Field, inputOf } from './parts.ts'
+import { Caution, Failure, TimeField } from './parts.ts'
 import { useDenial } from './permissions.ts'
 
 interface DeleteRecordsDialogProps {
@@ -35,13 +35,17 @@ export function DeleteRecordsDialog({ topic, id, onClose, onDone }: DeleteRecord
   const path = beforeMs === null ? null : `${apiPath('topics', topic, 'deletions')}?before=${beforeMs}`
   const { data: plan, failure } = useData<DeletionPlan>(path)
   const denial = useDenial({ operation: 'describeConfigs', on: 'topic', name: topic })
-  const count = (plan ?? []).reduce((sum, { start, before }) => sum + before - start, 0)
+  const count = (plan ?? []).reduce((sum, { start, before, records }) => sum + (records ?? before - start), 0)
+  const hasOffsets = plan?.some(({ start, before }) => start < before) === true
+  const counted = plan?.every(({ records }) => records !== undefined)
+    ? format.count(count)
+    : t.atMost(format.count(count))
   const deletesAll = plan?.every(({ before, end }) => before === end) === true
   const warning = deletesAll ? [t.deletesAll] : []
   const run = async (): Promise<string> => {
     await fetchJson(apiPath('topics', topic, 'deletions'), { method: 'POST', body: { plan, topicId } })
     onDone()
-    return t.recordsDeleted(format.count(count))
+    return t.recordsDeleted(counted)
   }
   // The command has no confirmation, so it rejects a time in the future.
   const before = beforeMs === null ? '…' : deletesAll && beforeMs > nowMs() ? 'end' : isoTime(beforeMs)
@@ -51,27 +55,22 @@ export function DeleteRecordsDialog({ topic, id, onClose, onDone }: DeleteRecord
       title: t.deleteOldRecords,
       action: t.deleteTopic,
       command: ottlaCommand('topic delete-records', topic, ['--before', before]),
-      destroys:
-        count === 0 ? undefined : { what: [t.willDelete(format.count(count)), ...warning].join(' '), name: topic },
-      ready: count > 0,
+      destroys: hasOffsets ? { what: [t.willDelete(counted), ...warning].join(' '), name: topic } : undefined,
+      missing:
+        beforeMs === null
+          ? t.missing.field(t.olderThan)
+          : plan === null
+            ? t.missing.preview
+            : hasOffsets
+              ? null
+              : t.missing.change,
       run,
       onClose,
     },
     h('p', null, t.deleteOldExplained),
-    h(
-      Field,
-      { label: `${t.olderThan} (${format.zone(nowMs())})` },
-      h('input', {
-        type: 'datetime-local',
-        step: 60,
-        max: LAST_INPUT_TIME,
-        value: time,
-        required: true,
-        onInput: (event: Event) => setTime(inputOf(event)),
-      }),
-    ),
+    h(TimeField, { label: t.olderThan, value: time, onInput: setTime }),
     failure === null ? null : h(Failure, { failure }),
-    count === 0 || denial === null ? null : h(Caution, {}, t.deletionUnchecked, ' ', denial),
-    plan === null || count > 0 ? null : h('p', null, t.willDelete(format.count(0))),
+    !hasOffsets || denial === null ? null : h(Caution, {}, t.deletionUnchecked, ' ', denial),
+    plan === null || hasOffsets ? null : h('p', null, t.willDelete(format.count(0))),
   )
 }

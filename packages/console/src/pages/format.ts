@@ -96,15 +96,20 @@ export class Format {
     return `${year}-${month}-${day} ${clock}`
   }
 
+  /** Formats a time with the offset of its own date, for example `2026-07-01 18:30:00 UTC+2`. */
+  stamp(ms: number): string {
+    return ms < 0 ? NOTHING : `${this.time(ms).slice(0, 19)} ${this.zone(ms)}`
+  }
+
   /** Formats the time of day, for example `18:30`. */
   clock(ms: number): string {
     return this.time(ms).slice(11, 16)
   }
 
-  /** Returns the name of the time zone, such as `UTC` or `UTC+1`, which is shown next to every time. */
-  zone(nowMs: number): string {
+  /** Returns the name of the time zone, such as `UTC` or `UTC+1`, at that time. */
+  zone(ms: number): string {
     if (this.isUtc) return 'UTC'
-    const name = this.#zones.formatToParts(nowMs).find(({ type }) => type === 'timeZoneName')?.value ?? ''
+    const name = this.#zones.formatToParts(ms).find(({ type }) => type === 'timeZoneName')?.value ?? ''
     return name === 'GMT' ? 'UTC+0' : name.replace('GMT', 'UTC')
   }
 }

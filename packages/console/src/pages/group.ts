@@ -9,7 +9,17 @@ import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
 import { GroupEvents, Obstacles } from './group-events.ts'
-import { atLeast, isLate, lagText, lagTimeText, shownVerdict, stateName, totalLag, VerdictText } from './groups.ts'
+import {
+  atLeast,
+  GroupState,
+  isLate,
+  lagText,
+  lagTimeText,
+  shownVerdict,
+  stateName,
+  totalLag,
+  VerdictText,
+} from './groups.ts'
 import { Jobs } from './jobs.ts'
 import { type Line, LineChart } from './line-chart.ts'
 import { MoveOffsetsDialog } from './move-offsets.ts'
@@ -49,7 +59,7 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
         : h(ChangeButton, { title: t.deleteGroup, refusal: noDelete, onClick: () => setOpen('delete') }),
     ),
     group === null || failure !== null ? h(Waiting, { failure, retry: reload }) : null,
-    group === null ? null : h(GroupView, { group: failure === null ? group : withoutLag(group) }),
+    group === null ? null : h(GroupView, { group: failure === null ? group : withoutLag(group), onChange: reload }),
     group === null && failure === null ? null : h(GroupEvents, { name, isGone: group === null }),
     open === 'move' && group !== null ? h(MoveOffsetsDialog, { group, onClose: close, onDone: reload }) : null,
     open === 'delete' && group !== null ? h(DeleteGroupDialog, { name, onClose: close }) : null,
@@ -62,19 +72,21 @@ function withoutLag(group: Group): Group {
   return { ...group, lag: null, lagSeconds: null, verdict: null, offsets }
 }
 
-function GroupView({ group }: { group: Group }): JSX.Element {
+function GroupView({ group, onChange }: { group: Group; onChange: () => void }): JSX.Element {
   const { t, format } = useConsole()
   const { state, members, caughtUpSeconds } = group
-  const verdict = shownVerdict(group)
+  const verdict = group.paused ? null : shownVerdict(group)
+  const isShared = group.protocol === 'share'
   // The usual advice would lead to the consumers' logs.
   const isExplained =
     (verdict === 'stuck' || verdict === 'stopped') &&
     members !== 0 &&
     (group.unassigned ?? group.blockedBy ?? group.removalLoop) !== undefined
-  const hidesHistory = useIsHidden('commits')
+  const hidesHistory = useIsHidden('commits') || isShared
   return h(
     'div',
     null,
+    group.paused ? h('p', { class: 'verdict' }, h(GroupState, { group }), ' ', t.pausedExplained) : null,
     verdict === null
       ? null
       : h(
@@ -93,14 +105,18 @@ function GroupView({ group }: { group: Group }): JSX.Element {
     Array.from(
       Map.groupBy(group.offsets, ({ unknown }) => unknown),
       ([reason, { length }]) =>
-        reason === undefined
+        reason === undefined || (group.paused && reason === 'no-history')
           ? null
           : h(
               'p',
               { key: reason, class: 'verdict' },
               // The group has one state, which is that of the lists.
               verdict === null ? [h(Status, { level: 'warning' }, isLate(group) ? t.lagging : t.unknown), ' '] : null,
-              reason === 'no-commit' && members === 0 ? t.uncommitted(length) : t.unknownSentences[reason](length),
+              reason === 'no-history' && isShared
+                ? t.dueRecordsWait(length)
+                : reason === 'no-commit' && members === 0
+                  ? t.uncommitted(length)
+                  : t.unknownSentences[reason](length),
             ),
     ),
     h(
@@ -112,11 +128,11 @@ function GroupView({ group }: { group: Group }): JSX.Element {
       h('div', null, h('dt', null, t.state), h('dd', null, stateName(state, t))),
     ),
     h(HiddenTopicsNote, {}),
-    group.protocol === 'share'
+    isShared
       ? h(
           Permitted,
           { need: { operation: 'describeConfigs', on: 'group', name: group.name }, quiet: true },
-          h(Jobs, { name: group.name }),
+          h(Jobs, { name: group.name, isPaused: group.paused === true, onChange }),
         )
       : null,
     group.subtopologies === undefined ? null : h(Topology, { subtopologies: group.subtopologies }),
@@ -182,16 +198,7 @@ function HistoryTable({ history, group }: { history: LagHistory; group: Group })
     h(
       'table',
       { class: 'plain' },
-      h(
-        'thead',
-        null,
-        h(
-          'tr',
-          null,
-          h('th', { scope: 'col' }, `${t.time} (${format.zone(history.timesMs[0] ?? 0)})`),
-          h('th', { scope: 'col' }, t.lag),
-        ),
-      ),
+      h('thead', null, h('tr', null, h('th', { scope: 'col' }, t.time), h('th', { scope: 'col' }, t.lag))),
       h(
         'tbody',
         null,
@@ -199,7 +206,7 @@ function HistoryTable({ history, group }: { history: LagHistory; group: Group })
           h(
             'tr',
             { key: timeMs },
-            h('td', null, format.time(timeMs).slice(0, 16)),
+            h('td', null, format.stamp(timeMs)),
             h('td', null, lag === null ? '–' : atLeast(format.count(lag), group)),
           ),
         ),
@@ -265,9 +272,11 @@ function Offsets({ group }: { group: Group }): JSX.Element {
         width: '9rem',
         phone: 'end',
         cell: ({ verdict, unknown }) =>
-          unknown === undefined
-            ? h(VerdictText, { verdict })
-            : h(Status, { level: 'warning' }, t.unknownReasons[unknown]),
+          group.paused
+            ? h(GroupState, { group })
+            : unknown === undefined
+              ? h(VerdictText, { verdict })
+              : h(Status, { level: 'warning' }, t.unknownReasons[unknown]),
       },
       ...(isShared ? inFlightColumns({ t, format }) : [member]),
       {

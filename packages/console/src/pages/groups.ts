@@ -30,7 +30,7 @@ const NO_STATS: ReadonlyMap<string, GroupSummary> = new Map()
 export function GroupsPage(): JSX.Element {
   const { t, format, route, go } = useConsole()
   const { data, failure, reload } = useData<readonly GroupSummary[]>('groups', GROUPS_EVERY_MS)
-  const [loaded, setVisible] = useStats<GroupSummary>('group-figures')
+  const [loaded, setVisible, unsorted] = useStats<GroupSummary>('group-figures')
   // While the list cannot be renewed, only its names are shown.
   const isStale = failure !== null
   const groups = useMemo(
@@ -48,7 +48,8 @@ export function GroupsPage(): JSX.Element {
   const columns = useMemo(() => columnsOf({ t, format, stats }), [t, format, stats])
   // If there are only a few groups, the list response already contains their statistics.
   const loadStats = useCallback(
-    (shown: readonly GroupSummary[]) => setVisible(shown.filter(({ lag }) => lag === null)),
+    (visible: readonly GroupSummary[], sorted: readonly GroupSummary[]) =>
+      setVisible(visible.filter(lacksStats), sorted.filter(lacksStats)),
     [setVisible],
   )
   return h(
@@ -82,10 +83,15 @@ export function GroupsPage(): JSX.Element {
           rowKey: ({ name }) => name,
           href: ({ name }) => addressOf(['groups', name]),
           onVisible: loadStats,
+          unsorted,
           empty: filter === '' ? t.noGroups : t.noGroupLike(filter),
         }),
     rows.length === 0 ? null : h(HiddenTopicsNote, {}),
   )
+}
+
+function lacksStats({ lag }: GroupSummary): boolean {
+  return lag === null
 }
 
 function rankOf(verdict: Verdict | null): number {
@@ -99,8 +105,9 @@ interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'forma
 function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] {
   const whole = (group: GroupSummary): GroupSummary => (group.lag === null ? (stats.get(group.name) ?? group) : group)
   const state = (group: GroupSummary): JSX.Element => {
-    const { state: name, lag, unknownPartitions } = whole(group)
-    if (shownVerdict(whole(group)) !== null || isLate(whole(group))) return h(GroupState, { group: whole(group) })
+    const { state: name, lag, unknownPartitions, paused } = whole(group)
+    if (paused || shownVerdict(whole(group)) !== null || isLate(whole(group)))
+      return h(GroupState, { group: whole(group) })
     // A state such as Stable would read as a good verdict.
     const isUnknown = lag !== null || unknownPartitions !== undefined || whole(group).members === null
     return h('span', { class: 'dim' }, isUnknown ? t.unknown : stateName(name, t))
@@ -113,6 +120,7 @@ function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] 
       width: '10rem',
       phone: 'end',
       cell: state,
+      isLazy: true,
       order: (group) => rankOf(whole(group).verdict),
     },
     {
@@ -122,6 +130,7 @@ function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] 
       width: '7rem',
       kind: 'number',
       cell: (group) => format.count(whole(group).members),
+      isLazy: true,
       order: (group) => whole(group).members ?? -1,
     },
     {
@@ -132,6 +141,7 @@ function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] 
       kind: 'number',
       phone: 'fact',
       cell: (group) => lagText(whole(group), format),
+      isLazy: true,
       order: (group) => whole(group).lag ?? -1,
     },
     {
@@ -142,6 +152,7 @@ function columnsOf({ t, format, stats }: ColumnContext): Column<GroupSummary>[] 
       kind: 'number',
       phone: 'fact',
       cell: (group) => lagTimeText(whole(group), format),
+      isLazy: true,
       order: (group) => whole(group).lagSeconds ?? -1,
     },
     { id: 'hour', title: t.lastHour, width: '8rem', cell: ({ name }) => h(LastHour, { name }) },
@@ -189,6 +200,7 @@ export function shownVerdict({ verdict, unknownPartitions }: GroupSummary): Verd
 
 export function GroupState({ group }: { group: GroupSummary }): JSX.Element {
   const { t } = useConsole()
+  if (group.paused) return h(Status, { level: 'warning' }, t.paused)
   return isLate(group) ? h(Status, { level: 'warning' }, t.lagging) : h(VerdictText, { verdict: group.verdict })
 }
 

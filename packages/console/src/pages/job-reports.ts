@@ -1,30 +1,40 @@
 /**
- * Shows the latest progress and results of a queue's jobs. They are the newest records of a topic, so the usual ACLs
- * and masks apply.
+ * Shows a queue's dead jobs, and the latest progress and results of its jobs. Both are the newest records of a topic,
+ * so the usual ACLs and masks apply.
  */
 import { h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { RecordRow } from '../api.ts'
+import { actionsColumn } from './access-parts.ts'
 import { fetchRecords, HttpError } from './api-client.ts'
+import { ChangeButton } from './change-dialog.ts'
 import { addressOf, useConsole } from './console-context.ts'
 import { whenVisible } from './data.ts'
+import { usePermission } from './permissions.ts'
 import { type Column, table } from './table.ts'
 
 const EVERY_MS = 3_000
 const RECORDS_MAX = 200
 const JOBS_MAX = 20
+const DEAD = '__dlq.errors.'
 
-/** Renders nothing if the queue stores no results, or if the user may not read them. */
-export function JobReports({ queue }: { queue: string }): JSX.Element | null {
-  const { t, format } = useConsole()
-  const topic = `${queue}.results`
+/**
+ * Polls the newest records of a topic, and loads them at once when `round` changes. There are none if the topic does
+ * not exist, or if the user may not read it.
+ */
+export function useNewest(topic: string, round = 0): readonly RecordRow[] {
   const [rows, setRows] = useState<readonly RecordRow[]>([])
+  const { isAnswered, denial } = usePermission([{ operation: 'read', on: 'topic', name: topic }])
+  const mayRead = isAnswered && denial === null
   useEffect(() => {
+    if (!mayRead) return setRows([])
     const leaving = new AbortController()
     let cancel = () => {}
     const load = async (): Promise<void> => {
       try {
-        setRows(await latestReports(topic, leaving.signal))
+        const batches = fetchRecords(topic, { query: `limit=${RECORDS_MAX}`, cursor: null, signal: leaving.signal })
+        const records = (await Array.fromAsync(batches)).flat().filter((line) => line.type === 'record')
+        setRows(records.filter(({ transaction }) => transaction !== 'aborted'))
       } catch (error) {
         const isRejected = error instanceof HttpError && error.status >= 400 && error.status < 500
         if (isRejected) return setRows([])
@@ -35,14 +45,77 @@ export function JobReports({ queue }: { queue: string }): JSX.Element | null {
     return () => {
       leaving.abort()
       cancel()
-      setRows([])
     }
-  }, [topic])
+  }, [topic, mayRead, round])
+  return rows
+}
+
+interface DeadJobsProps {
+  readonly topic: string
+  readonly letters: readonly RecordRow[]
+  readonly count: number
+  readonly refusal: string | null
+  readonly retry: (letter: RecordRow) => void
+}
+
+export function DeadJobs({ topic, letters, count, refusal, retry }: DeadJobsProps): JSX.Element | null {
+  const { t, format } = useConsole()
+  const [showsAll, setShowsAll] = useState(false)
+  const rows = showsAll ? letters : letters.slice(0, JOBS_MAX)
   if (rows.length === 0) return null
+  const label = (row: RecordRow): string => `${t.retryJob} ${jobName(row)}`
   const columns: Column<RecordRow>[] = [
-    { id: 'job', title: t.jobs, phone: 'name', cell: (row) => headerOf(row, 'ottla-job') },
-    { id: 'time', title: t.time, phone: 'fact', cell: (row) => format.time(row.timestampMs) },
-    { id: 'state', title: t.state, phone: 'end', cell: (row) => headerOf(row, 'ottla-state') },
+    { id: 'job', title: t.job, width: '10rem', phone: 'name', cell: jobName },
+    { id: 'error', title: t.jobError, phone: 'fact', cell: (row) => headerOf(row, `${DEAD}message`) ?? '–' },
+    { id: 'value', title: t.value, kind: 'code', cell: (row) => row.value.text.slice(0, RECORDS_MAX) },
+    { id: 'time', title: t.time, width: '13rem', cell: (row) => format.stamp(row.timestampMs) },
+    actionsColumn<RecordRow>(t, '5.5rem', (row) =>
+      h(ChangeButton, { title: t.retryJob, label: label(row), refusal, quiet: true, onClick: () => retry(row) }),
+    ),
+  ]
+  const rowKey = ({ partition, offset }: RecordRow): string => `${partition}-${offset}`
+  const more =
+    rows.length < letters.length
+      ? h('button', { type: 'button', onClick: () => setShowsAll(true) }, t.showMore)
+      : h('a', { href: addressOf(['topics', topic]) }, t.showMore)
+  return h(
+    'div',
+    { class: 'dead-jobs' },
+    h('h3', null, t.deadJobs),
+    table({
+      label: t.deadJobs,
+      wraps: true,
+      columns,
+      rows,
+      rowKey,
+      href: (row) => addressOf(['topics', topic], { record: rowKey(row) }),
+    }),
+    count > rows.length ? h('p', { class: 'go-on' }, more) : null,
+  )
+}
+
+/** Renders nothing if the queue stores no results, or if the user may not read them. */
+export function JobReports({ queue, letters }: { queue: string; letters: readonly RecordRow[] }): JSX.Element | null {
+  const { t, format } = useConsole()
+  const topic = `${queue}.results`
+  const newest = new Map(
+    useNewest(topic)
+      .toSorted((a, b) => a.offset - b.offset)
+      .map((row) => [row.key.text, row]),
+  )
+  const rows = [...newest.values()].sort((a, b) => b.offset - a.offset).slice(0, JOBS_MAX)
+  if (rows.length === 0) return null
+  const dead = new Set(letters.map((letter) => headerOf(letter, 'ottla-result-key') ?? recordIdOf(letter)))
+  const state = (row: RecordRow): string =>
+    headerOf(row, 'ottla-state') === 'completed'
+      ? t.jobCompleted
+      : dead.has(row.key.text)
+        ? t.jobStates.dead
+        : t.jobStarted
+  const columns: Column<RecordRow>[] = [
+    { id: 'job', title: t.job, phone: 'name', cell: (row) => headerOf(row, 'ottla-job') },
+    { id: 'time', title: t.time, phone: 'fact', cell: (row) => format.stamp(row.timestampMs) },
+    { id: 'state', title: t.state, phone: 'end', cell: state },
     { id: 'value', title: t.value, phone: 'fact', kind: 'code', cell: (row) => row.value.text },
   ]
   return h(
@@ -53,15 +126,17 @@ export function JobReports({ queue }: { queue: string }): JSX.Element | null {
   )
 }
 
-/** Returns the newest record of each job, newest first. */
-async function latestReports(topic: string, signal: AbortSignal): Promise<RecordRow[]> {
-  const records: RecordRow[] = []
-  for await (const lines of fetchRecords(topic, { query: `limit=${RECORDS_MAX}`, cursor: null, signal }))
-    records.push(...lines.filter((line) => line.type === 'record'))
-  const newest = new Map(records.sort((a, b) => a.offset - b.offset).map((row) => [row.key.text, row]))
-  return [...newest.values()].sort((a, b) => b.offset - a.offset).slice(0, JOBS_MAX)
+export function jobName(letter: RecordRow): string {
+  return headerOf(letter, 'ottla-job-id') ?? recordIdOf(letter)
 }
 
-function headerOf({ headers }: RecordRow, name: string): string {
-  return headers.find((header) => header.name === name)?.value.text ?? ''
+/** Names the job's first record, as a worker does in its reports. */
+function recordIdOf(letter: RecordRow): string {
+  const own = (name: string): string => headerOf(letter, DEAD + name) ?? '?'
+  const [partition, offset] = headerOf(letter, 'ottla-origin')?.split(' ') ?? [own('partition'), own('offset')]
+  return `${own('topic')}-${partition}@${offset}`
+}
+
+function headerOf({ headers }: RecordRow, name: string): string | undefined {
+  return headers.findLast((header) => header.name === name)?.value.text
 }

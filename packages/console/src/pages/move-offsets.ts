@@ -5,15 +5,17 @@ import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Group, OffsetMove, OffsetPlan } from '../api.ts'
 import { fetchJson } from './api-client.ts'
-import { isoTime, LAST_INPUT_TIME, nowMs, timeOfInput } from './browser.ts'
+import { isoTime, nowMs, timeOfInput } from './browser.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
 import { ottlaCommand } from './format.ts'
-import { Choice, Failure, Field, Icon, inputOf } from './parts.ts'
+import { Choice, Failure, Field, Icon, inputOf, TimeField } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 import { usePreview } from './preview.ts'
 
 type Target = 'start' | 'end' | 'time' | 'offset'
+
+const NAMED_MAX = 5
 
 interface Draft {
   /** The selected topic, or an empty string for all topics. */
@@ -43,12 +45,13 @@ export function MoveOffsetsDialog({
   const { plan, failure, isCurrent, renew } = usePreview<OffsetPlan>(
     apiPath('groups', group.name, 'offsets', 'plan'),
     move,
+    JSON.stringify([group.members, group.offsets.map(({ committed }) => committed)]),
   )
   const hasMembers = (group.members ?? 0) > 0
   const topics = [...new Set(group.offsets.map(({ topic }) => topic))]
   const planned = [...new Set(plan?.map(({ topic }) => topic))]
   const refusal = useRefusal(...planned.map((name) => ({ operation: 'read', on: 'topic', name }) as const))
-  const command = commandOf(group.name, move)
+  const command = commandOf(group.name, { move, topics: plan?.some(({ old }) => old === null) ? planned : [] })
   const run = async (): Promise<string> => {
     try {
       // Applies exactly the previewed plan.
@@ -60,10 +63,17 @@ export function MoveOffsetsDialog({
     onDone()
     return t.done
   }
-  const isReady = !hasMembers && isCurrent && plan !== null && plan.length > 0
+  const field = t.missing.field(draft.target === 'time' ? t.toTime : t.toOffset)
+  const missing = hasMembers
+    ? t.missing.stoppedGroup
+    : move === null
+      ? field
+      : isCurrent && plan !== null
+        ? null
+        : t.missing.preview
   return h(
     ChangeDialog,
-    { title: t.moveOffsets, action: t.moveOffsets, command, ready: isReady, refusal, run, onClose },
+    { title: t.moveOffsets, action: t.moveOffsets, command, missing, refusal, run, onClose },
     hasMembers ? h('p', { class: 'caution' }, h(Icon, { name: 'bad' }), t.stopMembersFirst(group.members ?? 0)) : null,
     h(
       'div',
@@ -110,40 +120,37 @@ export function MoveOffsetsDialog({
       onChange: (target) => setDraft({ ...draft, target }),
     }),
     draft.target === 'time'
-      ? h(
-          Field,
-          { label: `${t.toTime} (${format.zone(nowMs())})` },
-          h('input', {
-            type: 'datetime-local',
-            step: 1,
-            max: LAST_INPUT_TIME,
-            value: draft.time,
-            onInput: (event: Event) => setDraft({ ...draft, time: inputOf(event) }),
-          }),
-        )
+      ? h(TimeField, {
+          label: t.toTime,
+          hasSeconds: true,
+          value: draft.time,
+          onInput: (time) => setDraft({ ...draft, time }),
+        })
       : null,
     draft.target === 'offset'
       ? h(
           Field,
           { label: t.toOffset },
           h('input', {
-            type: 'number',
-            min: 0,
+            inputMode: 'numeric',
             value: draft.offset,
             onInput: (event: Event) => setDraft({ ...draft, offset: inputOf(event) }),
           }),
         )
       : null,
-    failure === null ? null : h(Failure, { failure }),
+    failure === null ? null : h(Failure, { failure, retry: renew }),
     plan === null ? null : h(Plan, { plan }),
   )
 }
 
 /** Converts the form to a request. Returns null while the time or the offset is missing. */
 function moveOf({ topic, partition, target, time, offset }: Draft, isUtc: boolean): OffsetMove | null {
-  const where = { ...(topic === '' ? {} : { topic }), ...(partition === '' ? {} : { partition: Number(partition) }) }
+  const where = {
+    ...(topic === '' ? { uncommitted: true } : { topic }),
+    ...(partition === '' ? {} : { partition: Number(partition) }),
+  }
   if (target === 'start' || target === 'end') return { ...where, to: { at: target } }
-  if (target === 'offset') return offset === '' ? null : { ...where, to: { offset: Number(offset) } }
+  if (target === 'offset') return /^\s*\d{1,15}\s*$/.test(offset) ? { ...where, to: { offset: Number(offset) } } : null
   const timeMs = timeOfInput(time, isUtc)
   return timeMs === null ? null : { ...where, to: { timeMs } }
 }
@@ -152,6 +159,10 @@ function Plan({ plan }: { plan: OffsetPlan }): JSX.Element {
   const { t, format } = useConsole()
   const beyond = plan.filter(({ isBeyond }) => isBeyond === true)
   const skipped = beyond.reduce((sum, { old, new: next }) => sum + Math.max(0, next - (old ?? next)), 0)
+  const names = beyond.slice(0, NAMED_MAX).map(({ topic, partition }) => `${topic} · ${partition}`)
+  const named =
+    names.join(t.clients.comma) +
+    (beyond.length > NAMED_MAX ? ` ${t.andMore(format.count(beyond.length - NAMED_MAX))}` : '')
   const change = ({ old, new: next, isBeyond = false }: OffsetPlan[number]): string => {
     // An offset beyond the end is reset to the end, so nothing is replayed.
     if (old === null || (isBeyond && next < old)) return ''
@@ -163,7 +174,7 @@ function Plan({ plan }: { plan: OffsetPlan }): JSX.Element {
     { class: 'plan', tabIndex: 0, role: 'region', 'aria-label': t.plan },
     beyond.length === 0
       ? null
-      : h('p', { class: 'caution' }, h(Icon, { name: 'bad' }), t.planIsBeyond(format.count(skipped))),
+      : h('p', { class: 'caution' }, h(Icon, { name: 'bad' }), t.planIsBeyond(named, format.count(skipped))),
     h(
       'table',
       { class: 'plain' },
@@ -196,10 +207,12 @@ function Plan({ plan }: { plan: OffsetPlan }): JSX.Element {
   )
 }
 
-function commandOf(group: string, move: OffsetMove | null): string {
+/** `--all-topics` omits partitions without a commit, so a plan with such partitions names its `topics`. */
+function commandOf(group: string, { move, topics }: { move: OffsetMove | null; topics: readonly string[] }): string {
+  const all = topics.length === 0 ? ['--all-topics'] : topics.flatMap((name) => ['--topic', name])
   const topic =
     move?.topic === undefined
-      ? ['--all-topics']
+      ? all
       : ['--topic', move.partition === undefined ? move.topic : `${move.topic}:${move.partition}`]
   return ottlaCommand('group reset-offsets', group, [...topic, '--to', positionOf(move), '--execute'])
 }

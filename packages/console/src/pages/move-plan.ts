@@ -208,7 +208,7 @@ function StartDialog({ plan, drain, onClose, onStale }: StartProps): JSX.Element
       if (error instanceof HttpError && error.code === 'STALE_PLAN') onStale()
       throw error
     })
-    finishInThisTab()
+    finishInThisTab(queryOf(drain))
     go('brokers')
     return t.movesStarted
   }
@@ -221,7 +221,7 @@ function StartDialog({ plan, drain, onClose, onStale }: StartProps): JSX.Element
       action: t.startMoves,
       command,
       refusal,
-      ready: !isThrottled || bytesPerSecond > 0,
+      missing: !isThrottled || bytesPerSecond > 0 ? null : t.quotaForm.invalid,
       run,
       onClose,
     },

@@ -1,12 +1,14 @@
 /** Shows the partition reassignments in progress and their throttle, and ends them. */
 import { h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { MoveInProgress, MovesCancellation, PartitionMove, RunningMoves } from '../api.ts'
+import type { MoveInProgress, MovePlan, MovesCancellation, PartitionMove, RunningMoves } from '../api.ts'
+import { Check } from './access-parts.ts'
 import { fetchJson, type HttpError } from './api-client.ts'
 import { remember, remembered } from './browser.ts'
 import { ChangeButton, ChangeDialog } from './change-dialog.ts'
-import { useConsole } from './console-context.ts'
+import { apiPath, useConsole } from './console-context.ts'
 import { type Loaded, useData } from './data.ts'
+import { ottlaCommand } from './format.ts'
 import { Caution, Failure, fact, failureText, Status } from './parts.ts'
 import { type Need, useRefusal } from './permissions.ts'
 import { type Column, table } from './table.ts'
@@ -14,13 +16,15 @@ import type { Texts } from './texts-en.ts'
 
 const MOVES_EVERY_MS = 2_000
 const NOTICE_EVERY_MS = 30_000
+const CORDON = 'cordoned.log.dirs'
 
 export const TO_MOVE: Need = { operation: 'alter', on: 'cluster', kind: 'moves' }
 export const TO_THROTTLE: Need = { operation: 'alterConfigs', on: 'cluster' }
 
-/** Lets this tab finish the moves when it sees them end. */
-export function finishInThisTab(): void {
+/** Lets this tab finish the moves when it sees them end, and check that the plan with this query has nothing left. */
+export function finishInThisTab(query: string): void {
   remember('moves', 'started', 'tab')
+  remember('plan', query, 'tab')
 }
 
 /** Only a user who may describe the cluster sees the sizes of its brokers, and its moves. */
@@ -30,7 +34,7 @@ export function useSeesMoves(): boolean {
 
 /** The section of the Brokers page. */
 export function Moves(): JSX.Element | null {
-  const { t } = useConsole()
+  const { t, cluster } = useConsole()
   const loaded = useData<RunningMoves>(useSeesMoves() ? 'moves' : null, MOVES_EVERY_MS)
   const { data, failure, reload } = loaded
   const [open, setOpen] = useState<'cancel' | 'finish' | null>(null)
@@ -40,6 +44,8 @@ export function Moves(): JSX.Element | null {
   const dialog = { onClose: () => setOpen(null), onDone: reload }
   const isMoving = data !== null && data.moves.length > 0
   const isLeft = isThrottleLeft(data)
+  // A response without a time is from an earlier visit, and may predate the moves.
+  const outcome = loaded.atMs !== null && !isMoving && data !== null ? h(Outcome, { key: 'outcome' }) : null
   if (
     !isMoving &&
     !isLeft &&
@@ -48,7 +54,15 @@ export function Moves(): JSX.Element | null {
     failure === null &&
     open === null
   )
-    return data?.throttle === null ? h('p', { class: 'dim note' }, t.throttleUnknown) : null
+    return h(
+      'section',
+      { class: 'moves' },
+      outcome,
+      data?.throttle === null ? h('p', { class: 'dim' }, t.throttleUnknown) : null,
+    )
+  const isLeaving = (id: number): boolean => data!.moves.some(({ from, to }) => from.includes(id) && !to.includes(id))
+  // A drain cordons its brokers only if the balancer is on.
+  const drained = data?.balancer === undefined ? [] : (cluster?.cordoned ?? []).filter(isLeaving)
   return h(
     'section',
     { class: 'moves' },
@@ -63,12 +77,13 @@ export function Moves(): JSX.Element | null {
         ? h(ChangeButton, { title: t.removeThrottle, refusal: finishRefusal, onClick: () => setOpen('finish') })
         : null,
     ),
+    outcome,
     failure === null ? null : h(Failure, { failure }),
     data?.balancer === undefined ? null : h(BalancerState, data.balancer),
     data?.failure === undefined ? null : h(Caution, {}, t.planFailed, ' ', data.failure),
     isLeft ? h(Caution, {}, t.throttleLeft) : null,
     isMoving ? h(Progress, data!) : null,
-    open === 'cancel' ? h(CancelDialog, dialog) : null,
+    open === 'cancel' ? h(CancelDialog, { ...dialog, drained }) : null,
     open === 'finish' ? h(FinishDialog, { ...dialog, title: t.removeThrottle }) : null,
   )
 }
@@ -98,18 +113,92 @@ function isThrottleLeft(data: RunningMoves | null): boolean {
 
 function useFinishing({ data, atMs, reload }: Loaded<RunningMoves>): void {
   const { t, notify } = useConsole()
-  // A response without a time is from an earlier visit, and may predate the moves.
   const haveEnded = atMs !== null && data?.moves.length === 0
   useEffect(() => {
     if (!haveEnded || remembered('moves', 'tab') === null) return
     remember('moves', null, 'tab')
     void fetchJson('moves/finish', { method: 'POST' })
-      .then(
-        () => notify(t.movesEnded),
-        (failure: HttpError) => notify(failureText(failure, t)),
-      )
+      .catch((failure: HttpError) => notify(failureText(failure, t)))
       .finally(reload)
   }, [haveEnded])
+}
+
+/** That no move is running proves nothing, because a console that restarts drops its plan. So this plans again. */
+function Outcome(): JSX.Element | null {
+  const { t, format } = useConsole()
+  const [query, setQuery] = useState(() => remembered('plan', 'tab'))
+  const { data, failure, atMs, reload } = useData<MovePlan>(query === null ? null : `moves/plan${query}`)
+  const plan = atMs === null ? null : data
+  const drain = new URLSearchParams(query ?? '').getAll('drain')
+  const held = (plan?.before ?? []).filter(({ broker }) => drain.includes(String(broker)))
+  const left =
+    plan === null
+      ? 0
+      : drain.length === 0
+        ? plan.moves.length
+        : held.reduce((sum, { replicas }) => sum + replicas, 0) - plan.kept
+  useEffect(() => {
+    if (plan !== null && left <= 0) remember('plan', null, 'tab')
+  }, [plan])
+  if (query === null) return null
+  const texts = t.outcomes
+  const dismiss = (): void => {
+    remember('plan', null, 'tab')
+    setQuery(null)
+  }
+  const close = h('button', { type: 'button', class: 'quiet', onClick: dismiss }, t.close)
+  if (failure !== null)
+    return h('div', null, h(Caution, {}, texts.unknown, ' ', close), h(Failure, { failure, retry: reload }))
+  if (plan === null) return h('p', { role: 'status', class: 'dim' }, texts.checking)
+  const brokers = drain.join(', ')
+  if (left > 0) {
+    const text =
+      drain.length === 0 ? texts.unbalanced(format.count(left)) : texts.undrained(brokers, format.count(left))
+    return h(Caution, {}, text, ' ', h('a', { href: `brokers/plan${query}` }, t.planAgain), ' ', close)
+  }
+  if (plan.hidden > 0) return h(Caution, {}, texts.unknown, ' ', t.planCautions.hidden(plan.hidden))
+  const kept = plan.kept > 0 ? ` ${t.planCautions.kept(plan.kept)}` : ''
+  return h('p', { role: 'status' }, drain.length === 0 ? texts.balanced : texts.drained(brokers) + kept)
+}
+
+/** Names the brokers that accept no replicas, and offers to end that. */
+export function Cordons(): JSX.Element | null {
+  const { t, cluster } = useConsole()
+  const [open, setOpen] = useState<number | null>(null)
+  const refusal = useRefusal(TO_THROTTLE)
+  if (cluster?.cordoned === undefined) return null
+  const run = async (): Promise<string> => {
+    await uncordon(open!)
+    return t.done
+  }
+  const line = (id: number): JSX.Element =>
+    h(
+      Caution,
+      { key: id },
+      t.isCordoned(id),
+      ' ',
+      h(ChangeButton, { title: t.uncordon, refusal, quiet: true, onClick: () => setOpen(id) }),
+    )
+  return h(
+    'div',
+    { class: 'note' },
+    cluster.cordoned.map(line),
+    open === null
+      ? null
+      : h(
+          ChangeDialog,
+          { title: t.uncordon, action: t.uncordon, command: uncordonCommand(open), run, onClose: () => setOpen(null) },
+          h('p', null, t.uncordonExplained(String(open))),
+        ),
+  )
+}
+
+async function uncordon(id: number): Promise<void> {
+  await fetchJson(apiPath('brokers', id, 'settings'), { method: 'PATCH', body: { [CORDON]: null } })
+}
+
+function uncordonCommand(id: number): string {
+  return ottlaCommand('broker alter', String(id), ['--unset', CORDON])
 }
 
 function Progress({ moves, throttle }: RunningMoves): JSX.Element {
@@ -187,19 +276,36 @@ interface EndingProps {
   readonly onDone: () => void
 }
 
-function CancelDialog({ onClose, onDone }: EndingProps): JSX.Element {
+function CancelDialog({
+  drained,
+  onClose,
+  onDone,
+}: EndingProps & { readonly drained: readonly number[] }): JSX.Element {
   const { t } = useConsole()
+  const [uncordons, setUncordons] = useState(true)
+  const opened = uncordons ? drained : []
   const { data, failure } = useData<MovesCancellation>('moves/cancellation', MOVES_EVERY_MS)
   const weakened = data?.weakened ?? 0
   const run = async (): Promise<string> => {
     remember('moves', null, 'tab')
+    remember('plan', null, 'tab')
     await fetchJson('moves', { method: 'DELETE' }).finally(onDone)
+    for (const id of opened) await uncordon(id)
     return t.movesCancelled
   }
   return h(
     ChangeDialog,
-    { title: t.cancelMoves, action: t.cancelMoves, command: 'ottla cluster moves --cancel', run, onClose },
+    {
+      title: t.cancelMoves,
+      action: t.cancelMoves,
+      command: ['ottla cluster moves --cancel', ...opened.map(uncordonCommand)].join('\n'),
+      run,
+      onClose,
+    },
     h('p', null, t.cancelMovesExplained),
+    drained.length === 0
+      ? null
+      : h(Check, { label: t.uncordonExplained(drained.join(', ')), checked: uncordons, onChange: setUncordons }),
     weakened > 0 ? h(Caution, {}, t.planCautions.weakened(weakened)) : null,
     failure === null ? null : h(Caution, {}, t.weakeningUnchecked, ' ', failureText(failure, t)),
   )

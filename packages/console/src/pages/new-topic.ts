@@ -1,28 +1,50 @@
 /** The dialog that creates a topic. */
+import { isTopicName } from '@ottla/insight/access-mistakes'
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { NewTopic } from '../api.ts'
+import type { NewTopic, TopicDefaults } from '../api.ts'
+import { TextField } from './access-parts.ts'
 import { fetchJson } from './api-client.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { addressOf, useConsole } from './console-context.ts'
+import { useData } from './data.ts'
 import { DAY_MS, ottlaCommand } from './format.ts'
 import { Field, inputOf } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 
 const RETENTION_DAYS = [1, 7, 30, 365] as const
+const PARTITIONS_MAX = 10_000
 
 interface Draft {
   readonly name: string
   readonly partitions: string
+  readonly replicas: string
   readonly retention: string
 }
 
 /** If `stays` is set, the console remains on the current page after the topic is created. */
 export function NewTopicDialog({ onClose, stays = false }: { onClose: () => void; stays?: boolean }): JSX.Element {
-  const { t, go, format } = useConsole()
-  const [draft, setDraft] = useState<Draft>({ name: '', partitions: '', retention: '' })
+  const { t, go, format, cluster } = useConsole()
+  const [draft, setDraft] = useState<Draft>({ name: '', partitions: '', replicas: '', retention: '' })
   const topic = topicOf(draft)
-  const refusal = useRefusal({ operation: 'create', on: 'topic', name: topic.name })
+  const denial = useRefusal({ operation: 'create', on: 'topic', name: topic.name })
+  const defaults = useDefaults(topic.name)
+  const form = t.topicForm
+  const brokers = cluster?.brokers.length ?? Number.POSITIVE_INFINITY
+  const isWithin = (count: number | undefined, max: number) =>
+    count === undefined || (Number.isInteger(count) && count >= 1 && count <= max)
+  const mistakes = [
+    topic.name === '' || (isTopicName(topic.name) && !/^\.\.?$/.test(topic.name)) ? null : form.invalidName,
+    isWithin(topic.partitions, PARTITIONS_MAX) ? null : t.needsWhole(t.partitions, format.count(PARTITIONS_MAX)),
+    isWithin(topic.replicationFactor, brokers) ? null : form.invalidReplicas(format.count(brokers)),
+  ]
+  const refusal = mistakes.find((text) => text !== null) ?? denial
+  const field = (name: keyof Draft) => ({
+    value: draft[name],
+    onInput: (text: string) => setDraft({ ...draft, [name]: text }),
+  })
+  const placeholder = (count: number | null | undefined) =>
+    count == null ? t.brokerDefault : form.defaultIs(format.count(count))
   const run = async (): Promise<string> => {
     await fetchJson('topics', { method: 'POST', body: topic })
     if (!stays) go(addressOf(['topics', topic.name]))
@@ -30,30 +52,28 @@ export function NewTopicDialog({ onClose, stays = false }: { onClose: () => void
   }
   return h(
     ChangeDialog,
-    { title: t.newTopic, action: t.create, command: commandOf(topic), ready: topic.name !== '', refusal, run, onClose },
-    h(
-      Field,
-      { label: t.name },
-      h('input', {
-        value: draft.name,
-        required: true,
-        maxLength: 249,
-        pattern: '[A-Za-z0-9._\\-]+',
-        onInput: (event: Event) => setDraft({ ...draft, name: inputOf(event) }),
-      }),
-    ),
-    h(
-      Field,
-      { label: t.partitions, hint: t.partitionExplained },
-      h('input', {
-        type: 'number',
-        min: 1,
-        max: 10_000,
-        value: draft.partitions,
-        placeholder: t.brokerDefault,
-        onInput: (event: Event) => setDraft({ ...draft, partitions: inputOf(event) }),
-      }),
-    ),
+    {
+      title: t.newTopic,
+      action: t.create,
+      command: commandOf(topic),
+      missing: topic.name === '' ? t.missing.field(t.name) : null,
+      refusal,
+      run,
+      onClose,
+    },
+    h(TextField, { ...field('name'), label: t.name }),
+    h(TextField, {
+      ...field('partitions'),
+      label: t.partitions,
+      hint: t.partitionExplained,
+      placeholder: placeholder(defaults?.partitions),
+    }),
+    h(TextField, {
+      ...field('replicas'),
+      label: t.replicas,
+      hint: t.replicasExplained,
+      placeholder: placeholder(defaults?.replicationFactor),
+    }),
     h(
       Field,
       { label: t.kept },
@@ -71,17 +91,26 @@ export function NewTopicDialog({ onClose, stays = false }: { onClose: () => void
   )
 }
 
-function topicOf({ name, partitions, retention }: Draft): NewTopic {
+/** A user who may create only some topics gets the defaults once the name is one of those. */
+function useDefaults(name: string): TopicDefaults | null {
+  const { data: general } = useData<TopicDefaults>('topic-defaults')
+  const needsName = general?.partitions === null && isTopicName(name)
+  return useData<TopicDefaults>(needsName ? addressOf(['topic-defaults'], { name }) : null).data ?? general
+}
+
+function topicOf({ name, partitions, replicas, retention }: Draft): NewTopic {
   const setting = retention === 'compact' ? { 'cleanup.policy': 'compact' } : { 'retention.ms': retention }
   return {
     name: name.trim(),
     ...(partitions === '' ? {} : { partitions: Number(partitions) }),
+    ...(replicas === '' ? {} : { replicationFactor: Number(replicas) }),
     ...(retention === '' ? {} : { settings: setting as Record<string, string> }),
   }
 }
 
-function commandOf({ name, partitions, settings = {} }: NewTopic): string {
+function commandOf({ name, partitions, replicationFactor, settings = {} }: NewTopic): string {
   const count = partitions === undefined ? [] : ['--partitions', String(partitions)]
+  const replicas = replicationFactor === undefined ? [] : ['--replication-factor', String(replicationFactor)]
   const config = Object.entries(settings).flatMap(([key, value]) => ['--config', `${key}=${value}`])
-  return ottlaCommand('topic create', name || 'NAME', [...count, ...config])
+  return ottlaCommand('topic create', name || 'NAME', [...count, ...replicas, ...config])
 }

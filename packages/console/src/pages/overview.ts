@@ -28,7 +28,7 @@ import { MovesNotice } from './moves.ts'
 import { HiddenTopicsNote, MissingGroupsNote, UnreadDisksNote } from './omissions.ts'
 import { Icon, LoadingPage } from './parts.ts'
 import { useIsHidden } from './permissions.ts'
-import { problemText } from './problem-text.ts'
+import { AffectedTopics, problemText } from './problem-text.ts'
 import { table } from './table.ts'
 import type { Texts } from './texts-en.ts'
 import { usePageTitle } from './title.ts'
@@ -156,6 +156,7 @@ function Problems({ problems }: { problems: readonly (Problem | GroupProblem)[] 
             null,
             sinceMs === null ? null : `${t.lasting(format.span(Math.max(0, nowMs() - sinceMs)))} `,
             advice,
+            h(AffectedTopics, problem.values),
           ),
           page === null ? null : h('a', { href: page.replace(/^\//, '') || './' }, t.look),
         )
@@ -334,7 +335,9 @@ function OwnGroups({ groups }: { groups: GroupsBehind | null }): JSX.Element | n
 function Furthest({ title, groups }: { title: string; groups: readonly GroupSummary[] }): JSX.Element {
   const { t, format } = useConsole()
   const stateOf = (group: GroupSummary) =>
-    shownVerdict(group) === null && !isLate(group) ? h('span', { class: 'dim' }, t.unknown) : h(GroupState, { group })
+    shownVerdict(group) === null && !isLate(group) && !group.paused
+      ? h('span', { class: 'dim' }, t.unknown)
+      : h(GroupState, { group })
   const rows = groups.map((group) => ({ name: group.name, state: stateOf(group), lag: lagText(group, format) }))
   return h(LaggingGroups, { title, kind: 'groups', name: t.group, rows })
 }

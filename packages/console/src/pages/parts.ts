@@ -2,7 +2,7 @@
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { HttpError } from './api-client.ts'
-import { after, copyText } from './browser.ts'
+import { after, copyText, LAST_INPUT_TIME, nowMs, timeOfInput } from './browser.ts'
 import { useConsole } from './console-context.ts'
 import type { Texts } from './texts-en.ts'
 
@@ -101,15 +101,14 @@ export function Caution({ children }: { children?: ComponentChildren }): JSX.Ele
 }
 
 export function failureText(
-  { message, status, code, needsSignIn }: HttpError,
-  t: Pick<Texts, 'noResponse' | 'sessionExpired' | 'errors'>,
+  { message, status, code, needsSignIn, isRetried }: HttpError,
+  t: Pick<Texts, 'noResponse' | 'retrying' | 'sessionExpired' | 'errors' | 'rejection'>,
 ): string {
   if (needsSignIn) return t.sessionExpired
-  if (status === 0 && message === '') return t.noResponse
-  if (code === null) return message
+  if (status === 0) return message || (isRetried ? t.retrying : t.noResponse)
   // Further lines say which parts of a change were done.
-  const text = message.replace(/.*/, (reason) => t.errors[code] ?? reason)
-  return text.includes(code) ? text : `${text} (${code})`
+  const text = message.replace(/.*/, (reason) => t.errors[code ?? ''] ?? t.rejection(reason, { status, code }))
+  return code === null || text.includes(code) ? text : `${text} (${code})`
 }
 
 /**
@@ -213,6 +212,8 @@ export function Dialog(props: {
 }): JSX.Element {
   const { t } = useConsole()
   const id = useId()
+  const hasText = useRef(false)
+  const [isKept, setKept] = useState(false)
   const element = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null
@@ -234,9 +235,18 @@ export function Dialog(props: {
     element.current.close()
     props.onClose()
   }
+  const onInput = ({ target }: Event): void => {
+    hasText.current ||= (target as Element).tagName === 'TEXTAREA'
+  }
+  // Escape also closes an input method's suggestions, so it must not discard a long text.
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key !== 'Escape' || !hasText.current) return
+    event.preventDefault()
+    setKept(true)
+  }
   return h(
     'dialog',
-    { ref: element, 'aria-labelledby': id, onCancel: close, onClose: close },
+    { ref: element, 'aria-labelledby': id, onCancel: close, onClose: close, onInput, onKeyDown },
     h(
       'header',
       null,
@@ -247,6 +257,7 @@ export function Dialog(props: {
         h(Icon, { name: 'close', label: t.close }),
       ),
     ),
+    isKept ? h('p', { class: 'kept dim', role: 'status' }, t.textKept) : null,
     props.children,
   )
 }
@@ -266,6 +277,30 @@ export function Field({
     h('span', null, label),
     children,
     hint === undefined ? null : h('small', null, hint),
+  )
+}
+
+/** A field for a local time. Its label has the zone's offset on the date that is entered. */
+export function TimeField(props: {
+  readonly label: string
+  readonly value: string
+  readonly onInput: (value: string) => void
+  readonly name?: string
+  readonly hasSeconds?: boolean
+}): JSX.Element {
+  const { format } = useConsole()
+  const { label, value, name } = props
+  return h(
+    Field,
+    { label: `${label} (${format.zone(timeOfInput(value, format.isUtc) ?? nowMs())})` },
+    h('input', {
+      type: 'datetime-local',
+      step: props.hasSeconds === true ? 1 : 60,
+      max: LAST_INPUT_TIME,
+      name,
+      value,
+      onInput: (event: Event) => props.onInput(inputOf(event)),
+    }),
   )
 }
 

@@ -16,20 +16,24 @@ export interface Preview<T> extends PreviewState<T> {
   renew(): void
 }
 
-/** Posts the request to the path whenever it has changed. A null request has no preview. */
-export function usePreview<T>(path: string, request: object | null): Preview<T> {
+/**
+ * Posts the request to the path whenever it has changed, or the `basis`, which stands for the state that the preview
+ * depends on. A null request has no preview.
+ */
+export function usePreview<T>(path: string, request: object | null, basis = ''): Preview<T> {
   const [state, setState] = useState<PreviewState<T> & { of: string | null }>({ of: null, plan: null, failure: null })
   const [round, setRound] = useState(0)
   const body = request === null ? null : JSON.stringify(request)
+  const of = body === null ? null : body + basis
   useEffect(() => {
     if (body === null) return setState({ of: null, plan: null, failure: null })
     const leaving = new AbortController()
     const load = async (): Promise<void> => {
       try {
         const plan = await fetchJson<T>(path, { method: 'POST', body: JSON.parse(body), signal: leaving.signal })
-        if (!leaving.signal.aborted) setState({ of: body, plan, failure: null })
+        if (!leaving.signal.aborted) setState({ of, plan, failure: null })
       } catch (error) {
-        if (!leaving.signal.aborted && error instanceof HttpError) setState({ of: body, plan: null, failure: error })
+        if (!leaving.signal.aborted && error instanceof HttpError) setState({ of, plan: null, failure: error })
       }
     }
     const cancel = after(TYPING_PAUSE_MS, () => void load())
@@ -37,11 +41,11 @@ export function usePreview<T>(path: string, request: object | null): Preview<T> 
       cancel()
       leaving.abort()
     }
-  }, [path, body, round])
+  }, [path, of, round])
   return {
     plan: state.plan,
     failure: state.failure,
-    isCurrent: state.of === body,
+    isCurrent: state.of === of,
     renew: () => setRound((last) => last + 1),
   }
 }

@@ -1,4 +1,5 @@
 /** The list of client quotas, with the dialogs that set and remove them. */
+import { quotaNameMistake } from '@ottla/insight/access-mistakes'
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { QuotaChange, QuotaEntry } from '../api.ts'
@@ -6,7 +7,7 @@ import { actionsColumn, Filter, SelectField, TextField, useParameter, Whole } fr
 import { fetchJson } from './api-client.ts'
 import { ChangeButton, ChangeDialog } from './change-dialog.ts'
 import { useConsole } from './console-context.ts'
-import { useData } from './data.ts'
+import { CHANGES_EVERY_MS, useData } from './data.ts'
 import { type Format, ottlaCommand } from './format.ts'
 import { Failure, Waiting } from './parts.ts'
 import { useRefusal } from './permissions.ts'
@@ -36,7 +37,7 @@ const ENTITY_OPTIONS: Readonly<Record<string, string>> = { user: 'user', 'client
 
 export function QuotasTab(): JSX.Element {
   const { t, format } = useConsole()
-  const { data: quotas, failure, reload } = useData<readonly QuotaEntry[]>('quotas')
+  const { data: quotas, failure, reload } = useData<readonly QuotaEntry[]>('quotas', CHANGES_EVERY_MS)
   const refusal = useRefusal({ operation: 'alterConfigs', on: 'cluster', kind: 'quotas' })
   const [open, setOpen] = useState<{ readonly set: QuotaEntry | null } | { readonly remove: QuotaEntry } | null>(null)
   const [filter] = useParameter('filter')
@@ -111,7 +112,11 @@ function QuotaDialog({ quota, onClose, onDone }: DialogProps & { quota: QuotaEnt
     return { limit, value: limitOf(limit, texts[limit.name] ?? '') }
   })
   const changed = fields.filter(({ limit, value }) => value !== (quota?.limits[limit.name] ?? null))
-  const change = { names, limits: Object.fromEntries(changed.map(({ limit, value }) => [limit.name, value])) }
+  const limits = Object.fromEntries(changed.map(({ limit, value }) => [limit.name, value]))
+  const change = { names, limits, exists: quota !== null }
+  const mistake = Object.entries(quota === null ? names : {})
+    .map(([type, name]) => quotaNameMistake(name ?? '', type))
+    .find(Boolean)
   const hintOf = ({ limit, value }: (typeof fields)[number]): string =>
     value === null
       ? form.units[limit.unit]
@@ -124,7 +129,13 @@ function QuotaDialog({ quota, onClose, onDone }: DialogProps & { quota: QuotaEnt
       title: quota === null ? form.add : entityText(names, t),
       action: t.save,
       command: commandOf(change),
-      ready: changed.length > 0 && !changed.some(({ value }) => Number.isNaN(value)),
+      refusal: mistake ? form.mistakes[mistake] : null,
+      missing:
+        changed.length === 0
+          ? t.missing.change
+          : changed.some(({ value }) => Number.isNaN(value))
+            ? form.invalidLimit
+            : null,
       run: () => save(change, { onDone, t }),
       onClose,
     },

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import type { CompatibilityChange, RegistrySummary, SubjectDetail } from '../api.ts'
 import { fetchJson } from './api-client.ts'
 import { ChangeDialog } from './change-dialog.ts'
-import { apiPath, useConsole } from './console-context.ts'
+import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { shellQuote } from './format.ts'
 import { Field, inputOf } from './parts.ts'
@@ -67,7 +67,7 @@ export function CompatibilityDialog({ subject, level, onClose, onDone }: Compati
   const title = subject === null ? t.globalCompatibility : t.compatibility
   return h(
     ChangeDialog,
-    { title, action: t.save, command, ready: chosen !== (level ?? ''), run, onClose },
+    { title, action: t.save, command, missing: chosen === (level ?? '') ? t.missing.change : null, run, onClose },
     h('p', null, subject === null ? t.globalExplained : t.compatibilityExplained),
     h(
       Field,
@@ -107,7 +107,7 @@ export function DeleteSchemaDialog({ subject: current, version, onClose, onDone 
     const path = version === null ? apiPath('subjects', name) : apiPath('subjects', name, 'versions', version)
     await fetchJson(`${path}?permanent=${isPermanent}`, { method: 'DELETE' })
     const isGone = isPermanent && affected.length === versions.length
-    go(isGone ? 'schemas' : `schemas/${encodeURIComponent(name)}`, { replace: true })
+    go(isGone ? 'schemas' : addressOf(['schemas', name]), { replace: true })
     if (!isGone) onDone()
     return t.done
   }

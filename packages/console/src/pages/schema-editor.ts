@@ -43,15 +43,15 @@ export function SchemaEditor({ from, onClose, onDone }: EditorProps): JSX.Elemen
   const commandOf = useSchemaCommand()
   const [draft, setDraft] = useState(() => firstDraft(from))
   const [lastReview, setReview] = useState<Review | null>(null)
-  const { subject, ...body } = draft
+  const { subject, ...body } = trimmed(draft, from)
   const { type, schema, references } = body
   const refusal = useRefusal(subjectNeed('write', subject))
   const review = lastReview?.draft === draft ? lastReview : null
   const change = (changes: Partial<Draft>): void => setDraft({ ...draft, ...changes })
   const check = async (): Promise<void> => {
     setReview({ draft })
-    const done = await reviewOf(draft).catch((failure: HttpError) => ({ draft, failure }))
-    setReview((last) => (last?.draft === draft ? done : last))
+    const done = await reviewOf({ subject, ...body }).catch((failure: HttpError) => ({ failure }))
+    setReview((last) => (last?.draft === draft ? { ...done, draft } : last))
   }
   const run = async (): Promise<string> => {
     const path = apiPath('subjects', subject, 'versions')
@@ -62,8 +62,11 @@ export function SchemaEditor({ from, onClose, onDone }: EditorProps): JSX.Elemen
   }
   const options = references.flatMap((one) => ['--reference', `${one.name}=${one.subject}@${one.version}`])
   const command = commandOf('register', [subject || 'SUBJECT', FILES[type]], ['--type', type.toLowerCase(), ...options])
-  const ready = review?.check !== undefined && LEVELS[review.check.result] === 'good'
-  const canCheck = subject !== '' && schema.trim() !== '' && refusal === null
+  const isGood = review?.check !== undefined && LEVELS[review.check.result] === 'good'
+  const hasGap = references.some((one) => one.name === '' || one.subject === '' || !(one.version >= 1))
+  const emptyField =
+    subject === '' ? t.subject : schema.trim() === '' ? t.schemaText : hasGap ? t.schemaReferences : null
+  const canCheck = emptyField === null && refusal === null
   return h(
     ChangeDialog,
     {
@@ -71,7 +74,7 @@ export function SchemaEditor({ from, onClose, onDone }: EditorProps): JSX.Elemen
       action: t.register,
       command,
       refusal,
-      ready,
+      missing: emptyField !== null ? t.missing.field(emptyField) : isGood ? null : t.missing.schemaCheck,
       run,
       onClose,
     },
@@ -81,7 +84,7 @@ export function SchemaEditor({ from, onClose, onDone }: EditorProps): JSX.Elemen
           Field,
           { label: t.subject, hint: t.subjectExplained },
           h('input', {
-            value: subject,
+            value: draft.subject,
             spellcheck: false,
             onInput: (event: Event) => change({ subject: inputOf(event) }),
           }),
@@ -103,10 +106,18 @@ export function SchemaEditor({ from, onClose, onDone }: EditorProps): JSX.Elemen
         onInput: (event: Event) => change({ schema: inputOf(event) }),
       }),
     ),
-    h(References, { references, onChange: (changed) => change({ references: changed }) }),
+    h(References, { references: draft.references, onChange: (changed) => change({ references: changed }) }),
     h('div', null, h('button', { type: 'button', disabled: !canCheck, onClick: () => void check() }, t.checkSchema)),
     h(ReviewView, { review }),
   )
+}
+
+/** A pasted name often ends with a space. The name of an existing subject is kept as it is. */
+function trimmed(draft: Draft, from: EditorProps['from']): Draft {
+  const references = draft.references.map((one) =>
+    from?.version.references.includes(one) ? one : { ...one, name: one.name.trim(), subject: one.subject.trim() },
+  )
+  return { ...draft, subject: from?.subject ?? draft.subject.trim(), references }
 }
 
 function firstDraft(from: EditorProps['from']): Draft {
@@ -119,13 +130,13 @@ function firstDraft(from: EditorProps['from']): Draft {
 /**
  * The latest version is read after the check, because another user may have registered one since the page was loaded.
  */
-async function reviewOf(draft: Draft): Promise<Review> {
+async function reviewOf(draft: Draft): Promise<Omit<Review, 'draft'>> {
   const { subject, ...body } = draft
   const check = await fetchJson<SchemaCheck>(apiPath('subjects', subject, 'check'), { method: 'POST', body })
-  if (check.result !== 'compatible' && check.result !== 'incompatible') return { draft, check, latest: null }
+  if (check.result !== 'compatible' && check.result !== 'incompatible') return { check, latest: null }
   const { versions } = await fetchJson<SubjectDetail>(apiPath('subjects', subject))
   const latest = await fetchJson<SchemaVersion>(apiPath('subjects', subject, 'versions', versions.at(-1)!))
-  return { draft, check, latest }
+  return { check, latest }
 }
 
 function ReviewView({ review }: { review: Review | null }): JSX.Element {
@@ -173,7 +184,7 @@ function References(props: {
         onChange(references.with(index, { ...reference, [name]: value }))
       }
       const kind = name === 'version' ? { type: 'number', min: 1 } : { spellcheck: false }
-      return h(Field, { label }, h('input', { ...kind, value: reference[name] || '', required: true, onInput }))
+      return h(Field, { label }, h('input', { ...kind, value: reference[name] || '', onInput }))
     }
     const remove = (): void => {
       onChange(references.toSpliced(index, 1))

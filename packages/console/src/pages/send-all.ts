@@ -80,7 +80,7 @@ export function SendAllDialog({ topic, queryString, hasLetters, onSent, onClose 
       title: t.sendTheseAgain,
       action: t.send,
       command,
-      ready: isCounted && plan.sent > 0,
+      missing: !isCounted ? t.missing.preview : plan.sent > 0 ? null : t.missing.change,
       refusal,
       run,
       onClose: close,

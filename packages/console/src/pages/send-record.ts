@@ -129,7 +129,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
       title: record === undefined ? t.sendRecord : t.sendAgain,
       action: t.send,
       command: body.replaces === undefined ? commandOf(target, body, { registry, withSchema }) : null,
-      ready: isReady,
+      missing: isReady ? null : target === '' ? t.missing.field(t.topic) : t.missing.record,
       refusal,
       run,
       onClose,

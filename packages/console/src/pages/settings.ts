@@ -4,18 +4,20 @@
  */
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import type { Setting } from '../api.ts'
+import type { Setting, SettingsLoss } from '../api.ts'
 import { fetchJson } from './api-client.ts'
 import { ChangeButton, ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
-import { useData } from './data.ts'
+import { CHANGES_EVERY_MS, useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
-import { Field, inputOf, Waiting } from './parts.ts'
+import { Failure, Field, inputOf, Waiting } from './parts.ts'
 import { type Need, Permitted, useRefusal } from './permissions.ts'
-import { plainValue, readableValue } from './setting-value.ts'
+import { usePreview } from './preview.ts'
+import { editableValue, plainValue, readableValue } from './setting-value.ts'
 
-/** The settings of a topic that decide which records it retains. */
-const RETAINING = /^(retention\.|delete\.retention\.|cleanup\.policy$|m(in|ax)\.compaction\.lag\.)/
+/** The settings that decide which records are retained. */
+const RETAINING = /^(log\.)?(retention\.(ms|bytes)|cleanup\.policy)$/
+const TOPICS_NAMED_MAX = 5
 
 interface SettingsListProps {
   readonly of: 'topic' | 'broker'
@@ -33,7 +35,7 @@ function resourceOf({ of, name }: SettingsListProps): Omit<Need, 'operation'> {
 
 function Settings(owner: SettingsListProps): JSX.Element {
   const { t } = useConsole()
-  const { data: settings, failure, reload } = useData<readonly Setting[]>(pathOf(owner))
+  const { data: settings, failure, reload } = useData<readonly Setting[]>(pathOf(owner), CHANGES_EVERY_MS)
   const refusal = useRefusal({ operation: 'alterConfigs', ...resourceOf(owner) })
   const [filter, setFilter] = useState('')
   const [edited, setEdited] = useState<Setting | null>(null)
@@ -63,6 +65,7 @@ function Settings(owner: SettingsListProps): JSX.Element {
   return h(
     'div',
     null,
+    failure === null ? null : h(Failure, { failure, retry: reload }),
     h(
       'div',
       { class: 'bar' },
@@ -147,28 +150,42 @@ interface SettingDialogProps {
 function SettingDialog({ owner, setting, onClose, onDone }: SettingDialogProps): JSX.Element {
   const { t, format } = useConsole()
   const { name, value, secret, isDefault, explanation, defaultValue } = setting
-  const [typed, setText] = useState(secret ? '' : (value ?? ''))
-  const text = secret ? typed : plainValue(name, typed)
-  const readable = readableValue(name, text, format)
+  const [typed, setText] = useState(secret ? '' : editableValue(name, value ?? ''))
   const [isReset, setReset] = useState(false)
-  const retains = owner.of === 'topic' && RETAINING.test(name)
+  const text = secret ? typed : plainValue(name, typed)
+  const changes = isReset ? { [name]: null } : text === null || text === (value ?? '') ? null : { [name]: text }
+  const retains = RETAINING.test(name)
+  const preview = usePreview<SettingsLoss>(`${pathOf(owner)}/plan`, retains ? changes : null)
+  const { plan: loss, failure, isCurrent } = preview
+  const mayDelete = isCurrent && (failure !== null || (loss?.topics.length ?? 0) > 0)
   const run = async (): Promise<string> => {
-    await fetchJson(pathOf(owner), { method: 'PATCH', body: { [name]: isReset ? null : text } })
+    await fetchJson(pathOf(owner), { method: 'PATCH', body: changes })
     onDone()
     return t.done
   }
-  const change = isReset ? ['--unset', name] : ['--set', `${name}=${secret ? '…' : text}`]
-  const command = ottlaCommand(`${owner.of} alter`, owner.name, change)
+  const change = isReset ? ['--unset', name] : ['--set', `${name}=${secret || text === null ? '…' : text}`]
+  const form = t.settingForm
+  const readable = readableValue(name, text, format)
+  const example = name.endsWith('.ms') ? form.duration : name.endsWith('.bytes') ? form.size : undefined
+  const hint = readable === null ? example : text === typed ? `= ${readable}` : `= ${text} = ${readable}`
   return h(
     ChangeDialog,
-    { title: name, action: t.save, command, ready: isReset || text !== (value ?? ''), run, onClose },
+    {
+      title: name,
+      action: t.save,
+      command: ottlaCommand(`${owner.of} alter`, owner.name, change),
+      refusal: text === null && !isReset ? (name.endsWith('.ms') ? form.needsUnit : form.needsSize) : null,
+      missing: changes === null ? t.missing.change : isCurrent ? null : t.missing.preview,
+      destroys: mayDelete
+        ? { what: loss === null ? form.unchecked : lossText(loss, { t, format }), name: owner.name }
+        : undefined,
+      run,
+      onClose,
+    },
     explanation === null ? null : h('p', null, t.explanations[explanation] ?? explanation),
     h(
       Field,
-      {
-        label: t.value,
-        ...(readable === null ? {} : { hint: text === typed ? `= ${readable}` : `= ${text} = ${readable}` }),
-      },
+      { label: t.value, hint },
       h('input', {
         value: typed,
         disabled: isReset,
@@ -187,6 +204,21 @@ function SettingDialog({ owner, setting, onClose, onDone }: SettingDialogProps):
           // The brokers may set another value than the built-in default, so naming that could hide a deletion.
           defaultValue === null || retains ? t.useDefault : t.useDefaultOf(defaultValue || t.empty),
         ),
-    isReset && retains ? h('p', { role: 'alert' }, h('strong', null, t.resetMayDelete)) : null,
+    failure === null ? null : h(Failure, { failure, retry: preview.renew }),
+    isCurrent && loss?.topics.length === 0 ? h('p', null, form.deletesNothing) : null,
+    loss !== null && owner.of === 'broker' ? h('p', { class: 'dim' }, form.onlyReadable) : null,
   )
+}
+
+function lossText(
+  { topics, records, bytes }: SettingsLoss,
+  { t, format }: Pick<ReturnType<typeof useConsole>, 't' | 'format'>,
+): string {
+  const more = topics.length - TOPICS_NAMED_MAX
+  return t.settingForm.deletes({
+    records: records === 0 ? null : format.count(records),
+    bytes: bytes === 0 ? null : format.bytes(bytes),
+    topics:
+      topics.slice(0, TOPICS_NAMED_MAX).join(t.clients.comma) + (more > 0 ? ` ${t.andMore(format.count(more))}` : ''),
+  })
 }

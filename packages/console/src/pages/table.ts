@@ -25,6 +25,8 @@ export interface Column<Row> {
   readonly remove?: { readonly title: string; readonly run: () => void }
   /** The sort key, if the column is sortable. */
   readonly order?: (row: Row) => string | number
+  /** Whether the values are loaded only for the rows that `onVisible` names. */
+  readonly isLazy?: boolean
 }
 
 export interface TableProps<Row> {
@@ -42,8 +44,10 @@ export interface TableProps<Row> {
   /** The label of the link, for tables in which several rows have the same text in the `name` cell. */
   readonly linkLabel?: (row: Row) => string
   readonly selected?: string | null
-  /** Called with the visible rows when scrolling pauses. */
-  readonly onVisible?: (rows: readonly Row[]) => void
+  /** Called with the visible rows when scrolling pauses. `sorted` has all rows while a lazy column orders them. */
+  readonly onVisible?: (visible: readonly Row[], sorted: readonly Row[]) => void
+  /** The number of rows whose sort key is still being loaded. */
+  readonly unsorted?: number
   readonly empty?: ComponentChildren
   readonly class?: string
 }
@@ -78,10 +82,12 @@ function Table<Row>(props: TableProps<Row>): JSX.Element {
   const range = useShownRange(body, sorted.length)
   const { from, to, height } = wraps ? { ...range, from: 0, to: sorted.length } : range
   const shown = sorted.slice(from, to)
+  const needsAll = columns.some(({ id, isLazy }) => id === sorting?.id && isLazy === true)
+  const { t, format } = useConsole()
   useEffect(() => {
     if (onVisible === undefined) return
-    return after(SCROLL_PAUSE_MS, () => onVisible(sorted.slice(from, to)))
-  }, [onVisible, sorted, from, to])
+    return after(SCROLL_PAUSE_MS, () => onVisible(sorted.slice(from, to), needsAll ? sorted : []))
+  }, [onVisible, sorted, from, to, needsAll])
   if (rows.length === 0 && props.empty !== undefined) return h('div', { class: 'empty' }, props.empty)
   const below = Math.max(0, sorted.length - to) * height
   return h(
@@ -91,6 +97,7 @@ function Table<Row>(props: TableProps<Row>): JSX.Element {
       'aria-label': props.label,
       'aria-rowcount': rows.length + 1,
     },
+    props.unsorted ? h('caption', { class: 'dim' }, t.stillSorting(format.count(props.unsorted))) : null,
     h(
       'colgroup',
       null,

@@ -50,6 +50,7 @@ export const englishAccess = {
     removeAll: (count: string) => `Remove all ${count} ACLs of this principal`,
     removalExplained: 'These ACLs will be deleted, which takes effect at once, also for connected clients.',
     alreadyRemoved: 'The ACL no longer exists.',
+    exists: (acl: string) => `${acl} (exists already)`,
     added: (count: string) => `ACLs added: ${count}`,
     removed: (count: string) => `ACLs removed: ${count}`,
     locksOut: (certain: boolean): string =>
@@ -61,7 +62,35 @@ export const englishAccess = {
     opens: (resource: string, certain: boolean) =>
       `${certain ? '' : `${IF_UNLISTED} `}${resource} loses its last ACL, which opens it to everyone.`,
   },
+  aclMistakes: {
+    form: (meant: string) => `No client has this principal. Enter ${meant}`,
+    principal: {
+      'no-name': 'The principal needs a name, as in User:alice.',
+      'group-wildcard': 'Groups have no wildcard. For all users, enter User:*',
+      several: 'Enter one principal at a time.',
+    },
+    pattern: 'An asterisk within a principal is an ordinary character. Only User:* stands for several users.',
+    host: 'The client address must be an IP address, or a range such as 10.0.0.0/8.',
+    name: {
+      'prefix-wildcard': 'The name * stands for all names only if the names are not treated as prefixes.',
+      several: 'Enter one topic at a time.',
+      characters: 'A topic’s name has only ASCII letters, digits, “.”, “_” and “-”.',
+    },
+    asterisk: (start: string, option: string) =>
+      `An asterisk within a name is an ordinary character. ${start === '' ? 'For all names, enter only *' : `For names that begin with ${start}, leave it out, and select “${option}”.`}`,
+    lacksGroup: 'A consumer that joins a group or commits offsets also needs its consumer group.',
+    lacksPrincipal: 'To check a member of groups, also enter a principal, such as User:alice.',
+    superUsers: {
+      user: (name: string) => `${name} is in super.users, so a deny rule has no effect on it.`,
+      groups: (names: string) =>
+        `A deny rule has no effect on members of ${names}, who are super users. To lock one out, remove it from the group at the identity provider.`,
+      unknown: (_: string) => 'A deny rule has no effect on super users, and the brokers do not show you who they are.',
+    },
+  },
   userForm: {
+    repeatMissing: 'Enter the same password twice.',
+    hasColon:
+      'Kafka clients can use a name with a colon, but browsers cannot send it. This user cannot open the console.',
     add: 'New user',
     filter: 'Filter by name',
     password: 'Password',
@@ -92,6 +121,11 @@ export const englishAccess = {
     defaultHint: 'Leave it empty to set the default, which applies to each one without its own quota',
     noLimit: 'Not set',
     invalid: 'Enter a positive number',
+    invalidLimit: 'A limit is invalid.',
+    mistakes: {
+      default: 'For the default quota, leave the name empty.',
+      principal: 'Enter the name of the user without “User:”.',
+    },
     units: {
       bytes: 'Bytes per second on each broker, such as 10 MiB',
       percent: 'Percent of a CPU core on each broker',
@@ -144,6 +178,7 @@ export const englishAccess = {
     },
     from: 'From',
     until: 'Until',
+    reversed: '“From” must not be later than “Until”.',
     search: 'Search',
     outcome: 'Outcome',
     statuses: { Success: 'Success', Failure: 'Failure', Unknown: 'Unknown' } as Table,

@@ -33,6 +33,7 @@ export const chineseAccess: typeof englishAccess = {
     removeAll: (count) => `移除此主体的全部 ${count} 条 ACL`,
     removalExplained: '这些 ACL 将被删除并立即生效，已连接的客户端也会受影响。',
     alreadyRemoved: '这条 ACL 已不存在。',
+    exists: (acl) => `${acl}（已存在）`,
     added: (count) => `已添加 ${count} 条 ACL`,
     removed: (count) => `已移除 ${count} 条 ACL`,
     locksOut: (certain) =>
@@ -43,7 +44,34 @@ export const chineseAccess: typeof englishAccess = {
       `${certain ? '' : IF_UNLISTED}${resource} 还没有 ACL，因此所有人都能使用。添加第一条 ACL 后，其他人将无法再使用。`,
     opens: (resource, certain) => `${certain ? '' : IF_UNLISTED}${resource} 将失去最后一条 ACL，此后所有人都能使用。`,
   },
+  aclMistakes: {
+    form: (meant) => `没有客户端使用这个主体。请输入 ${meant}`,
+    principal: {
+      'no-name': '主体需要名称，例如 User:alice。',
+      'group-wildcard': '用户组不支持通配符。要表示所有用户，请输入 User:*',
+      several: '一次只能输入一个主体。',
+    },
+    pattern: '主体中的星号只是普通字符。只有 User:* 表示多个用户。',
+    host: '客户端地址必须是 IP 地址，或 10.0.0.0/8 这样的网段。',
+    name: {
+      'prefix-wildcard': '只有不将名称视为前缀时，* 才表示所有名称。',
+      several: '一次只能输入一个主题。',
+      characters: '主题名称只能包含英文字母、数字、“.”、“_”和“-”。',
+    },
+    asterisk: (start, option) =>
+      `名称中的星号只是普通字符。${start === '' ? '要表示所有名称，请只输入 *' : `要匹配以 ${start} 开头的名称，请去掉星号并勾选“${option}”。`}`,
+    lacksGroup: '加入消费组或提交位移的消费者还需要其消费组的权限。',
+    lacksPrincipal: '要检查用户组的成员，还需输入主体，例如 User:alice。',
+    superUsers: {
+      user: (name) => `${name} 在 super.users 中，拒绝规则对其无效。`,
+      groups: (names) =>
+        `${names} 的成员是超级用户，拒绝规则对他们无效。要禁止某个成员，请在身份提供方中将其移出该用户组。`,
+      unknown: () => '拒绝规则对超级用户无效，而你无权查看哪些用户是超级用户。',
+    },
+  },
   userForm: {
+    repeatMissing: '请输入两次相同的密码。',
+    hasColon: 'Kafka 客户端可以使用含冒号的名称，但浏览器无法发送它，因此此用户无法打开控制台。',
     add: '新建用户',
     filter: '按名称筛选',
     password: '密码',
@@ -68,6 +96,8 @@ export const chineseAccess: typeof englishAccess = {
     defaultHint: '留空表示默认配额，分别适用于每个没有单独配额的对象',
     noLimit: '未设置',
     invalid: '请输入正数',
+    invalidLimit: '有上限无效。',
+    mistakes: { default: '要设置默认配额，请将名称留空。', principal: '请输入不带“User:”的用户名。' },
     units: {
       bytes: '每个 broker 上每秒的字节数，例如 10 MiB',
       percent: '每个 broker 上占一个 CPU 核心的百分比',
@@ -112,6 +142,7 @@ export const chineseAccess: typeof englishAccess = {
     kinds: { '': '除成功的认证外', change: '变更', access: '读写', denial: '拒绝', login: '认证', all: '全部' },
     from: '开始',
     until: '结束',
+    reversed: '“开始”不能晚于“结束”。',
     search: '搜索',
     outcome: '结果',
     statuses: { Success: '成功', Failure: '失败', Unknown: '未知' },
@@ -170,6 +201,8 @@ function auditPhrase({ kind, operation, activity = '', resource, acl }: AuditEnt
   }
   const target = resource === null ? '' : `${RESOURCES[resource.type] ?? ` ${resource.type}`} ${resource.name}`
   if (activity === 'Read' || activity === 'Write') return `${activity === 'Read' ? '读取' : '写入'}${target}`
+  if (operation === 'AlterUserScramCredentials' && kind === 'change')
+    return `${activity === 'Delete' ? '删除' : '设置'}${target} 的密码`
   const isWhole = /^(?:(?:Auto)?CreateTopics|DeleteTopics|DeleteGroups)$/.test(operation) && activity in ACTIVITIES
   return isWhole ? `${ACTIVITIES[activity]}${target}` : `对${target} 执行 ${operation}`
 }

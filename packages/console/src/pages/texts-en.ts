@@ -42,11 +42,18 @@ export const english = {
   themeDark: 'Dark',
   language: 'Language',
   noPage: 'Page not found',
-  noResponse: 'The broker is not responding. Retrying…',
+  sharedToken: 'Token',
+  hasSharedToken: 'Signed in with the console’s token.',
+  hasCertificate: 'Your browser or a proxy sends these credentials. To sign out, close the browser.',
+  noResponse: 'The broker did not respond.',
+  retrying: 'The broker is not responding. Retrying…',
+  outcomeUnknown: 'The broker did not respond, so the change may or may not have been made. Check, and try again.',
   shownIsOld: (time: string) => `Last updated at ${time}.`,
   otherBrokers: 'The other brokers also serve this page.',
   // Translations by Kafka error name. English needs none, because the server sends English.
   errors: {} as Readonly<Partial<Record<string, string>>>,
+  // Introduces a reason that has no translation.
+  rejection: (reason: string, _: { status: number; code: string | null }) => reason,
   readOnly: 'read-only',
   readOnlyExplained: 'This console is in read-only mode',
   lockedExplained: (kind: string) =>
@@ -72,6 +79,21 @@ export const english = {
   host: 'Address',
   showMore: 'Show more',
   sameCommand: 'Equivalent command:',
+  andMore: (count: string) => `and ${count} more`,
+  stillSorting: (count: string) => `The order is incomplete. Rows still to load: ${count}`,
+  textKept: 'Your text is kept. To discard it, choose Cancel.',
+  working: 'Waiting for the brokers…',
+  needsWhole: (label: string, max: string) => `“${label}” must be a whole number from 1 to ${max}.`,
+  missing: {
+    field: (label: string) => `Fill in “${label}”.`,
+    change: 'Nothing would change.',
+    preview: 'The preview comes first.',
+    confirmation: 'Type the name first.',
+    record: 'The key, the value or a header is incomplete.',
+    stoppedGroup: 'The group must be empty.',
+    schemaCheck: 'The schema must pass the check.',
+    morePartitions: (count: number) => `Enter a number above ${count}.`,
+  },
 
   // Overview
   allWell: 'All systems healthy',
@@ -159,6 +181,12 @@ export const english = {
   atMostExplained: 'Some offsets have no record if a topic is compacted, or written by transactions',
   withoutLeader: (count: number) => many(count, 'offline partition', 'offline partitions'),
   notInSync: (count: number) => many(count, 'under-replicated partition', 'under-replicated partitions'),
+  topicForm: {
+    invalidName: 'A topic’s name has at most 249 ASCII letters, digits, “.”, “_” and “-”, and is not “.” or “..”.',
+    invalidReplicas: (brokers: string) =>
+      `“Replicas” must be a whole number from 1 to ${brokers}, the number of running brokers.`,
+    defaultIs: (count: string) => `${count} (default)`,
+  },
   topicCreated: (name: string) => `Topic ${name} created`,
   topicDeleted: (name: string) => `Topic ${name} deleted`,
 
@@ -227,7 +255,17 @@ export const english = {
   fixedExplained: 'To change it, edit the broker’s properties file and restart the broker',
   change: 'Change',
   useDefault: 'Reset to default',
-  resetMayDelete: 'The topic then uses the value of the brokers. If that retains less, records are deleted.',
+  settingForm: {
+    duration: 'For example 7 d, 12 h, 30 min, 10 s or 500 ms',
+    size: 'For example 10 GiB, 512 MiB or a number of bytes',
+    needsUnit: 'A duration needs one of the units ms, s, min, h, d and w.',
+    needsSize: 'A size is a number of bytes, or has one of the units KiB, MiB, GiB and TiB.',
+    deletes: ({ records, bytes, topics }: { records: string | null; bytes: string | null; topics: string }) =>
+      `This permanently deletes up to ${[records && `${records} of the records`, bytes].filter(Boolean).join(' and ')} in ${topics}.`,
+    deletesNothing: 'This deletes none of the present records now.',
+    unchecked: 'It is unknown how many records this deletes. It may be all of them.',
+    onlyReadable: 'Only topics whose settings you may read are counted.',
+  },
   useDefaultOf: (value: string) => `Reset to default: ${value}`,
 
   // Groups
@@ -238,7 +276,7 @@ export const english = {
   membersExplained: 'Consumers that share the group’s partitions',
   member: 'Member',
   lag: 'Lag',
-  lagExplained: 'Records that the group has not consumed yet',
+  lagExplained: 'At most this many records have not been consumed yet. Transaction markers are included',
   lagTime: 'Time lag',
   lagTimeExplained: 'The age of the oldest record that the group has not consumed yet',
   lastHour: 'Last hour',
@@ -272,8 +310,10 @@ export const english = {
     'no-leader': (count: number) => `No leader has reported the end offset of ${partitionsText(count)}.`,
     'not-authorized': (count: number) => `You are not authorized to describe the topic of ${partitionsText(count)}.`,
     'no-history': (count: number) =>
-      `Whether the lag of ${partitionsText(count)} is growing is unknown. That needs Read on __consumer_offsets, and a group other than a share group.`,
+      `Whether the lag of ${partitionsText(count)} is growing is unknown. That needs Read on __consumer_offsets.`,
   },
+  dueRecordsWait: (count: number) =>
+    `Records that are due are unfinished in ${partitionsText(count)}. If the lag grows, add members or make them faster.`,
   uncommitted: (count: number) =>
     `The lag omits ${partitionsText(count)} with records but no commit. There, auto.offset.reset decides where a consumer starts.`,
   caughtUpIn: (time: string) => `At this rate it will catch up in ${time}.`,
@@ -315,6 +355,20 @@ export const english = {
     delayed: 'Jobs that are not due yet. Known only while a worker is connected',
     dead: 'Jobs in the dead-letter topic of the group',
   },
+  job: 'Job',
+  jobError: 'Error',
+  jobStarted: 'Started',
+  jobCompleted: 'Completed',
+  deadJobs: 'Dead jobs',
+  paused: 'Paused',
+  pausedExplained: 'The workers of this queue start no jobs until it is resumed.',
+  pauseQueue: 'Pause the queue',
+  pauseExplained: 'The workers finish their running jobs, and start no others. Jobs can still be added.',
+  resumeQueue: 'Resume the queue',
+  resumeExplained: 'The workers start the waiting jobs.',
+  retryJob: 'Retry',
+  retryJobExplained: (topic: string) =>
+    `This job is requeued with its attempt count reset. The other dead jobs stay in ${topic}, and get new offsets.`,
   retryDead: 'Retry dead jobs',
   retryDeadExplained: (topic: string) =>
     `The dead jobs are requeued with their attempt count reset, and are deleted from ${topic}.`,
@@ -340,15 +394,15 @@ export const english = {
   toEnd: 'Latest',
   toTime: 'Time',
   toOffset: 'Offset',
-  planIsBeyond: (count: string) =>
-    `There is no record at or after this time. The group would skip ${count} records and consume only new ones.`,
+  planIsBeyond: (partitions: string, count: string) =>
+    `This is beyond the last record of ${partitions}. There, the group skips up to ${count} records, and consumes only new ones.`,
   plan: 'Preview',
   oldOffset: 'Current',
   newOffset: 'New',
   offsetEffect: 'Effect',
   unchanged: 'unchanged',
-  readAgain: (count: string) => `replays ${count}`,
-  skips: (count: string) => `skips ${count}`,
+  readAgain: (count: string) => `replays up to ${count}`,
+  skips: (count: string) => `skips up to ${count}`,
 
   // Brokers
   running: 'Running',
@@ -436,7 +490,20 @@ export const english = {
   removeThrottle: 'Remove the throttle',
   finishExplained:
     'This removes any throttle that a reassignment has left, and elects the preferred leader of each partition.',
-  movesEnded: 'The moves have ended',
+  outcomes: {
+    checking: 'No moves are running. Checking the result…',
+    unknown: 'No moves are running, but it is unknown whether all are done.',
+    balanced: 'The balance has ended: no further moves are needed.',
+    unbalanced: (count: string) =>
+      `No moves are running, but the brokers are not balanced. Moves still needed: ${count}.`,
+    drained: (brokers: string) => `The drain of broker ${brokers} has ended.`,
+    undrained: (brokers: string, count: string) =>
+      `The drain is unfinished. Replicas still on broker ${brokers}: ${count}.`,
+  },
+  cordoned: 'Cordoned',
+  isCordoned: (id: number) => `Broker ${id} is cordoned, so it gets no new replicas.`,
+  uncordon: 'Uncordon',
+  uncordonExplained: (brokers: string) => `Let broker ${brokers} take replicas again`,
   cancelMoves: 'Cancel the moves',
   cancelMovesExplained:
     'All running moves stop, whoever started them, and their throttle is removed. Their partitions keep the old replicas, and the unfinished copies are discarded. Completed moves are not undone.',

@@ -22,6 +22,21 @@ function leaderlessAdvice({ running, electing, electionSeconds, awaited, blocked
   return sentences.filter(Boolean).join('') || (running ? ALL_RUNNING : '请启动保存其副本的 broker。')
 }
 
+/** By Kafka's error name, or else by the HTTP status. */
+const REJECTIONS: Readonly<Record<string, string>> = {
+  INVALID_CONFIG: '配置值无效。',
+  INVALID_PARTITIONS: '分区数无效。',
+  INVALID_REPLICATION_FACTOR: '副本数无效。',
+  INVALID_TOPIC_EXCEPTION: '不能对此主题执行该操作，或其名称无效。',
+  POLICY_VIOLATION: '主题或集群的配置不允许此操作。',
+  400: '输入无效。',
+  401: '请重新登录。',
+  403: '不允许此操作。',
+  404: '找不到该对象。',
+  409: '当前状态不允许此操作。',
+  413: '内容过大。',
+}
+
 export const chinese: Texts = {
   // Page layout
   menu: '菜单',
@@ -48,7 +63,12 @@ export const chinese: Texts = {
   themeDark: '深色',
   language: '语言',
   noPage: '这个地址没有页面',
-  noResponse: 'Broker 没有响应，控制台会继续重试。',
+  sharedToken: '令牌',
+  hasSharedToken: '已使用控制台的令牌登录。',
+  hasCertificate: '这些凭据由浏览器或代理发送。要退出登录，请关闭浏览器。',
+  noResponse: 'Broker 没有响应。',
+  retrying: 'Broker 没有响应，控制台会继续重试。',
+  outcomeUnknown: 'Broker 没有响应，无法确定变更是否已生效。请先确认，再重试。',
   shownIsOld: (time) => `当前内容截至 ${time}。`,
   otherBrokers: '其他 broker 也提供此页面。',
   errors: {
@@ -62,7 +82,14 @@ export const chinese: Texts = {
     NON_EMPTY_GROUP: '消费组还有成员。请先停止它们。',
     PLAN_IS_OLD: '生成此计划后，消费组又提交了位移，或主题已被重建。请查看新的计划。',
     REQUEST_TIMED_OUT: 'Broker 没有及时响应。请重试。',
+    DUPLICATE_RESOURCE: '它已存在。请在列表中修改它。',
+    RESOURCE_NOT_FOUND: '它已不存在，可能刚被其他人处理。',
+    RETRY_TAKEN_OVER: '此队列的另一次重试已接手。',
+    STALE_PLAN: '集群已发生变化，此计划已过期，没有开始任何迁移。请查看新的计划。',
+    LEADER_NOT_AVAILABLE: '有分区没有 leader。',
   },
+  rejection: (reason, { status, code }) =>
+    `${REJECTIONS[code ?? ''] ?? REJECTIONS[status] ?? '请求失败。'}详细原因：${reason}`,
   readOnly: '只读',
   readOnlyExplained: '此控制台不能修改任何内容',
   lockedExplained: (kind) => `此变更会使用此控制台所有用户共用的凭据，需要在 console.shared.changes 中加入“${kind}”。`,
@@ -87,6 +114,21 @@ export const chinese: Texts = {
   host: '地址',
   showMore: '显示更多',
   sameCommand: '等效命令：',
+  andMore: (count) => `及另外 ${count} 个`,
+  stillSorting: (count) => `排序尚未完成，还有 ${count} 行待加载`,
+  textKept: '已保留你输入的内容。要放弃，请选择“取消”。',
+  working: '正在等待 broker…',
+  needsWhole: (label, max) => `“${label}”必须是 1 到 ${max} 之间的整数。`,
+  missing: {
+    field: (label) => `请填写“${label}”。`,
+    change: '没有任何变化。',
+    preview: '需要先得到预览。',
+    confirmation: '请先输入名称。',
+    record: '键、值或消息头尚不完整。',
+    stoppedGroup: '消费组必须没有成员。',
+    schemaCheck: 'Schema 必须先通过检查。',
+    morePartitions: (count) => `请输入大于 ${count} 的数。`,
+  },
 
   // Overview
   allWell: '一切正常',
@@ -255,6 +297,11 @@ export const chinese: Texts = {
   atMostExplained: '如果主题经过压缩或由事务写入，部分位移没有消息',
   withoutLeader: (count) => `${count} 个分区没有 leader`,
   notInSync: (count) => `${count} 个分区未同步`,
+  topicForm: {
+    invalidName: '主题名称最多 249 个字符，只能包含英文字母、数字、“.”、“_”和“-”，且不能是“.”或“..”。',
+    invalidReplicas: (brokers) => `“副本”必须是 1 到 ${brokers}（运行中的 broker 数）之间的整数。`,
+    defaultIs: (count) => `${count}（默认）`,
+  },
   topicCreated: (name) => `已创建主题 ${name}`,
   topicDeleted: (name) => `已删除主题 ${name}`,
 
@@ -313,7 +360,17 @@ export const chinese: Texts = {
   fixedExplained: '需修改 broker 的配置文件并重启',
   change: '修改',
   useDefault: '恢复默认值',
-  resetMayDelete: '主题随后将使用 Broker 的值。如果该值保留的数据更少，消息将被删除。',
+  settingForm: {
+    duration: '例如 7 天、12 小时、30 分钟、10 s 或 500 ms',
+    size: '例如 10 GiB、512 MiB 或字节数',
+    needsUnit: '时长必须带单位：毫秒、秒、分钟、小时、天、周，或 ms、s、min、h、d、w。',
+    needsSize: '大小应为字节数，或带单位 KiB、MiB、GiB、TiB。',
+    deletes: ({ records, bytes, topics }) =>
+      `这将永久删除 ${topics} 中最多 ${[records && `${records} 条消息`, bytes].filter(Boolean).join('和 ')}。`,
+    deletesNothing: '目前不会删除任何现有消息。',
+    unchecked: '无法确定会删除多少消息，可能是全部。',
+    onlyReadable: '只统计你有权读取其配置的主题。',
+  },
   useDefaultOf: (value) => `恢复默认值：${value}`,
 
   // Groups
@@ -324,7 +381,7 @@ export const chinese: Texts = {
   membersExplained: '分担各个分区的消费者',
   member: '成员',
   lag: '积压',
-  lagExplained: '消费组尚未读取的消息数',
+  lagExplained: '消费组尚未读取的消息数的上限，包含事务标记',
   lagTime: '落后时间',
   lagTimeExplained: '消费组尚未读取的最旧消息的年龄',
   lastHour: '最近一小时',
@@ -356,9 +413,9 @@ export const chinese: Texts = {
       `${count} 个分区有消息，但消费组从未提交位移。成员可能是从末尾开始读取的，也可能卡在了第一条消息上。`,
     'no-leader': (count) => `${count} 个分区没有 leader 报告末端位移。`,
     'not-authorized': (count) => `您无权查看 ${count} 个分区所属的主题。`,
-    'no-history': (count) =>
-      `${count} 个有积压的分区趋势未知。这需要 __consumer_offsets 的 Read 权限；共享组没有提交历史。`,
+    'no-history': (count) => `${count} 个有积压的分区趋势未知。这需要 __consumer_offsets 的 Read 权限。`,
   },
+  dueRecordsWait: (count) => `${count} 个分区中有已到期但未完成的消息。如果积压持续增长，请增加成员或提高处理速度。`,
   uncommitted: (count) =>
     `积压量不含 ${count} 个有消息但未提交位移的分区。消费者在这些分区从何处开始，由 auto.offset.reset 决定。`,
   caughtUpIn: (time) => `按目前的速度，${time}后即可读完。`,
@@ -399,6 +456,19 @@ export const chinese: Texts = {
     delayed: '尚未到期的任务。仅在有工作进程连接时可知',
     dead: '此消费组的死信主题中的任务',
   },
+  job: '任务',
+  jobError: '错误',
+  jobStarted: '已开始',
+  jobCompleted: '已完成',
+  deadJobs: '死信任务',
+  paused: '已暂停',
+  pausedExplained: '恢复之前，此队列的工作进程不会开始任何任务。',
+  pauseQueue: '暂停队列',
+  pauseExplained: '工作进程会完成正在执行的任务，但不再开始新任务。仍可添加任务。',
+  resumeQueue: '恢复队列',
+  resumeExplained: '工作进程将开始处理等待中的任务。',
+  retryJob: '重试',
+  retryJobExplained: (topic) => `此任务将重新入队，尝试次数重新计算。其他死信任务仍留在 ${topic} 中，但位移会改变。`,
   retryDead: '重试死信任务',
   retryDeadExplained: (topic) => `死信任务将重新入队，尝试次数重新计算，并从 ${topic} 中删除。`,
   deadRetried: (retried, kept) =>
@@ -422,14 +492,15 @@ export const chinese: Texts = {
   toEnd: '最新',
   toTime: '时间',
   toOffset: '位移',
-  planIsBeyond: (count) => `没有这么新的消息。消费组将永远不会读取 ${count} 条消息，而是从之后到达的消息继续。`,
+  planIsBeyond: (partitions, count) =>
+    `目标位置在 ${partitions} 的最后一条消息之后。消费组在这些分区最多跳过 ${count} 条消息，只读取之后到达的消息。`,
   plan: '变化内容',
   oldOffset: '当前',
   newOffset: '新值',
   offsetEffect: '影响',
   unchanged: '不变',
-  readAgain: (count) => `重新读取 ${count} 条`,
-  skips: (count) => `跳过 ${count} 条`,
+  readAgain: (count) => `重新读取最多 ${count} 条`,
+  skips: (count) => `跳过最多 ${count} 条`,
 
   // Brokers
   running: '运行中',
@@ -506,7 +577,18 @@ export const chinese: Texts = {
     '当前没有迁移，但迁移的限流仍未解除。它会拖慢重启后追赶进度的副本。如果控制台在执行计划期间重启过，请重新生成计划，查看是否还有未完成的迁移。',
   removeThrottle: '解除限流',
   finishExplained: '此操作会解除重新分配遗留的限流，并为每个分区选举首选 leader。',
-  movesEnded: '迁移已结束',
+  outcomes: {
+    checking: '当前没有迁移，正在检查结果…',
+    unknown: '当前没有迁移，但无法确定是否已全部完成。',
+    balanced: '均衡已结束，无需再迁移。',
+    unbalanced: (count) => `当前没有迁移，但集群尚未均衡，还需要 ${count} 项迁移。`,
+    drained: (brokers) => `Broker ${brokers} 已排空。`,
+    undrained: (brokers, count) => `排空尚未完成：broker ${brokers} 上还有 ${count} 个副本。`,
+  },
+  cordoned: '已封锁',
+  isCordoned: (id) => `Broker ${id} 已被封锁，不会接收新的副本。`,
+  uncordon: '解除封锁',
+  uncordonExplained: (brokers) => `让 broker ${brokers} 重新接收副本`,
   cancelMoves: '取消迁移',
   cancelMovesExplained:
     '所有正在进行的迁移都会停止（无论由谁发起），其限流也会解除。这些分区保留原有副本，未完成的副本将被丢弃。已完成的迁移不会撤销。',

@@ -4,7 +4,7 @@
  */
 import { h, type JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { GroupSummary, TopicSummary } from '../api.ts'
+import type { ClusterOverview, GroupSummary, TopicSummary } from '../api.ts'
 import { nowMs, signOut } from './browser.ts'
 import { addressOf, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
@@ -79,20 +79,23 @@ export function TopBar({ preferences, change }: TopBarProps): JSX.Element {
         onChange: (value) => change({ language: value }),
       }),
     ),
-    cluster?.signedInAs == null ? null : h(Account, { name: cluster.signedInAs, user: cluster.user! }),
+    cluster === null ? null : h(Account, { cluster }),
   )
 }
 
-function Account({ name, user }: { name: string; user: string }): JSX.Element {
+function Account({ cluster: { user, signedInAs, hasPassword } }: { cluster: ClusterOverview }): JSX.Element | null {
   const { t, notify } = useConsole()
+  if (user === null && !hasPassword) return null
   const leave = async (): Promise<void> => {
-    if (!(await signOut())) notify(t.signOutFailed)
+    if (!(await signOut({ hasPassword: hasPassword === true }))) notify(t.signOutFailed)
   }
   return h(
     Popup,
-    { title: name, icon: 'user' },
-    h('h2', null, t.loggedInAs(`User:${user}`)),
-    h('button', { type: 'button', class: 'quiet', onClick: () => void leave() }, t.signOut),
+    { title: signedInAs ?? user ?? t.sharedToken, icon: 'user' },
+    h('h2', null, user === null ? t.hasSharedToken : t.loggedInAs(`User:${user}`)),
+    hasPassword || signedInAs !== null
+      ? h('button', { type: 'button', class: 'quiet', onClick: () => void leave() }, t.signOut)
+      : h('p', null, t.hasCertificate),
   )
 }
 

@@ -146,7 +146,7 @@ function Summary({ name, topic }: { name: string; topic: Topic | null }): JSX.El
           'div',
           null,
           h('dt', { title: t.oldestExplained }, t.oldestRecord),
-          h('dd', { title: `${format.time(oldest)} ${format.zone(oldest)}` }, format.ago(oldest, nowMs())),
+          h('dd', { title: format.stamp(oldest) }, format.ago(oldest, nowMs())),
         ),
     topic !== null && topic.leaderless > 0 ? h(Status, { level: 'bad' }, t.withoutLeader(topic.leaderless)) : null,
     topic !== null && topic.underReplicated > 0
@@ -203,7 +203,7 @@ function PartitionsTab({ topic, reload }: { topic: Topic; reload: () => void }):
           phone: 'end',
           cell: ({ leader }) => (leader === null ? h(Status, { level: 'bad' }, t.none) : t.brokerNumber(leader)),
         },
-        { id: 'replicas', title: t.replicas, hint: t.replicasExplained, cell: replicas },
+        { id: 'replicas', title: t.replicas, hint: t.replicasExplained, phone: 'fact', cell: replicas },
         {
           id: 'start',
           title: t.firstOffset,
@@ -269,7 +269,10 @@ function AddPartitionsDialog({
   onDone: () => void
 }): JSX.Element {
   const { t } = useConsole()
-  const [total, setTotal] = useState(topic.partitions + 1)
+  const [text, setText] = useState(String(topic.partitions + 1))
+  const total = Number(text)
+  const missing =
+    Number.isInteger(total) && total > topic.partitions ? null : t.missing.morePartitions(topic.partitions)
   const run = async (): Promise<string> => {
     await fetchJson(apiPath('topics', topic.name, 'partitions'), { method: 'POST', body: { total } })
     onDone()
@@ -278,16 +281,15 @@ function AddPartitionsDialog({
   const command = ottlaCommand('topic add-partitions', topic.name, ['--total', String(total)])
   return h(
     ChangeDialog,
-    { title: t.addPartitions, action: t.addPartitions, command, ready: total > topic.partitions, run, onClose },
+    { title: t.addPartitions, action: t.addPartitions, command, missing, run, onClose },
     h('p', null, t.addPartitionsExplained),
     h(
       Field,
       { label: t.partitionsTotal },
       h('input', {
-        type: 'number',
-        min: topic.partitions + 1,
-        value: total,
-        onInput: (event: Event) => setTotal(Number(inputOf(event))),
+        inputMode: 'numeric',
+        value: text,
+        onInput: (event: Event) => setText(inputOf(event)),
       }),
     ),
   )
@@ -332,7 +334,10 @@ function GroupsTab({ name }: { name: string }): JSX.Element {
 
 /** The dialog that deletes a topic. It lists the groups that consume the topic, and its recent producers. */
 function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
-  const { t, go } = useConsole()
+  const { t, format, go } = useConsole()
+  const records = useData<readonly TopicFigures[]>(addressOf(['topic-figures'], { name }), TOPIC_EVERY_MS).data?.[0]
+    ?.records
+  const count = records == null ? [] : [t.willDelete(records === 0 ? '0' : t.atMost(format.count(records)))]
   const { data: readers, failure } = useData<readonly TopicGroup[]>(groupsPath(name))
   const run = async (): Promise<string> => {
     await fetchJson(apiPath('topics', name), { method: 'DELETE' })
@@ -345,7 +350,7 @@ function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => voi
       title: `${t.deleteTopic} ${name}`,
       action: t.deleteTopic,
       command: ottlaCommand('topic delete', name),
-      destroys: { what: t.deleteExplained, name },
+      destroys: { what: [t.deleteExplained, ...count].join(' '), name },
       run,
       onClose,
     },

@@ -41,17 +41,13 @@ export function TopicsPage(): JSX.Element {
   // The permission depends on the name of the topic, so the dialog checks it.
   const refusal = useRefusal()
   const [stars, toggleStar] = useStars()
-  const [stats, setVisible] = useStats<TopicFigures>('topic-figures')
+  const [stats, setVisible, unsorted] = useStats<TopicFigures>('topic-figures')
   const hidesRetention = stats.size > 0 && stats.values().every(({ retentionMs }) => retentionMs === null)
   const omitted = [...(useIsHidden('brokers') ? ['size'] : []), ...(hidesRetention ? ['cleanup', 'kept'] : [])]
   usePageTitle(t.topics)
-  const count = useMemo(
-    () => (topics ?? []).filter((topic) => withInternal || !isInternal(topic)).length,
-    [topics, withInternal],
-  )
   const columns = useMemo(
-    () => columnsOf({ t, format, stats, topics: count, stars, toggleStar }),
-    [t, format, stats, count, stars, toggleStar],
+    () => columnsOf({ t, format, stats, stars, toggleStar }),
+    [t, format, stats, stars, toggleStar],
   )
   const rows = useMemo(() => {
     const wanted = filter.toLowerCase()
@@ -104,34 +100,24 @@ export function TopicsPage(): JSX.Element {
           rowKey: ({ name }) => name,
           href: ({ name }) => addressOf(['topics', name]),
           onVisible: setVisible,
+          unsorted,
           empty: filter === '' ? t.noTopics : t.noTopicLike(filter),
         }),
     isNew ? h(NewTopicDialog, { onClose: () => setNew(false) }) : null,
   )
 }
 
-/**
- * Sorting by a statistic requires that statistic for all rows, but in large clusters the statistics are loaded only for
- * the visible rows.
- */
-function byStat(
-  { stats, topics }: Pick<ColumnContext, 'stats' | 'topics'>,
-  of: (stats: TopicFigures | undefined) => number | null | undefined,
-): Pick<Column<TopicSummary>, 'order'> {
-  return topics > stats.size ? {} : { order: ({ name }) => of(stats.get(name)) ?? -1 }
-}
-
 interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'format'> {
   readonly stats: ReadonlyMap<string, TopicFigures>
-  /** The total number of topics. */
-  readonly topics: number
   readonly stars: ReadonlySet<string>
   readonly toggleStar: (name: string) => void
 }
 
-function columnsOf({ t, format, stats, topics, stars, toggleStar }: ColumnContext): Column<TopicSummary>[] {
+function columnsOf({ t, format, stats, stars, toggleStar }: ColumnContext): Column<TopicSummary>[] {
   const now = nowMs()
-  const known = { stats, topics }
+  const byStat = (field: 'records' | 'bytes' | 'recordsIn' | 'newestMs') => {
+    return { isLazy: true, order: ({ name }: TopicSummary) => stats.get(name)?.[field] ?? -1 }
+  }
   const star = ({ name }: TopicSummary): JSX.Element => {
     const isOn = stars.has(name)
     const button = { type: 'button', class: 'star', 'aria-pressed': isOn, 'aria-label': t.star(name) } as const
@@ -154,7 +140,7 @@ function columnsOf({ t, format, stats, topics, stars, toggleStar }: ColumnContex
       title: t.records,
       width: '8rem',
       kind: 'number',
-      ...byStat(known, (of) => of?.records),
+      ...byStat('records'),
       cell: ({ name }) => h(RecordCount, { stats: stats.get(name), isShort: true }),
     },
     {
@@ -163,7 +149,7 @@ function columnsOf({ t, format, stats, topics, stars, toggleStar }: ColumnContex
       width: '6rem',
       kind: 'number',
       phone: 'fact',
-      ...byStat(known, (of) => of?.bytes),
+      ...byStat('bytes'),
       cell: ({ name }) => format.bytes(stats.get(name)?.bytes),
     },
     {
@@ -171,7 +157,7 @@ function columnsOf({ t, format, stats, topics, stars, toggleStar }: ColumnContex
       title: t.recordsPerSecond,
       width: '6rem',
       kind: 'number',
-      ...byStat(known, (of) => of?.recordsIn),
+      ...byStat('recordsIn'),
       cell: ({ name }) => format.rate(stats.get(name)?.recordsIn),
     },
     {
@@ -179,14 +165,10 @@ function columnsOf({ t, format, stats, topics, stars, toggleStar }: ColumnContex
       title: t.newestRecord,
       width: '8.5rem',
       phone: 'fact',
-      ...byStat(known, (of) => of?.newestMs),
+      ...byStat('newestMs'),
       cell: ({ name }) => {
         const newest = stats.get(name)?.newestMs
-        return h(
-          'span',
-          { title: newest == null ? '' : `${format.time(newest)} ${format.zone(newest)}` },
-          format.ago(newest, now),
-        )
+        return h('span', { title: newest == null ? '' : format.stamp(newest) }, format.ago(newest, now))
       },
     },
     { id: 'cleanup', title: t.cleanupPolicy, width: '8rem', cell: ({ name }) => stats.get(name)?.cleanupPolicy ?? '–' },

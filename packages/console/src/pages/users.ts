@@ -9,7 +9,7 @@ import { actionsColumn, Filter, SelectField, TextField, useParameter, Whole } fr
 import { fetchJson } from './api-client.ts'
 import { ChangeButton, ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
-import { useData } from './data.ts'
+import { CHANGES_EVERY_MS, useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
 import { Caution, Failure, Field, inputOf, Waiting } from './parts.ts'
 import { useRefusal } from './permissions.ts'
@@ -24,7 +24,7 @@ const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 
 export function UsersTab(): JSX.Element {
   const { t } = useConsole()
-  const { data: users, failure, reload } = useData<readonly UserEntry[]>('users')
+  const { data: users, failure, reload } = useData<readonly UserEntry[]>('users', CHANGES_EVERY_MS)
   const refusal = useRefusal({ operation: 'alter', on: 'cluster', kind: 'users' })
   const [open, setOpen] = useState<{ readonly set: UserEntry | null } | { readonly remove: UserEntry } | null>(null)
   const [filter] = useParameter('filter')
@@ -81,9 +81,8 @@ function PasswordDialog(props: DialogProps & { user: UserEntry | null; users: re
   const [[password, repeated], setPasswords] = useState(['', ''])
   const name = user?.name ?? typed.trim()
   const run = async (): Promise<string> => {
-    const body: NewCredential = { name, password, ...(mechanism !== '' && { mechanism }) }
-    const stored = await fetchJson<StoredCredential>('users', { method: 'POST', body })
-    onDone()
+    const body: NewCredential = { name, password, exists: user !== null, ...(mechanism !== '' && { mechanism }) }
+    const stored = await fetchJson<StoredCredential>('users', { method: 'POST', body }).finally(onDone)
     return stored.accepted === false ? form.notAccepted(stored.mechanism) : form.stored(name, stored.mechanism)
   }
   const secret = (label: string, value: string, set: (text: string) => void): JSX.Element =>
@@ -107,11 +106,19 @@ function PasswordDialog(props: DialogProps & { user: UserEntry | null; users: re
       action: user === null ? t.create : t.save,
       command: `${command} < password.txt`,
       refusal: isTaken ? form.taken(name) : /\P{ASCII}/u.test(name) ? form.onlyAscii : null,
-      ready: name !== '' && password !== '' && password === repeated,
+      missing:
+        name === ''
+          ? t.missing.field(t.name)
+          : password === ''
+            ? t.missing.field(form.password)
+            : password === repeated
+              ? null
+              : form.repeatMissing,
       run,
       onClose,
     },
     user === null ? h(TextField, { label: t.name, value: typed, onInput: setName }) : null,
+    name.includes(':') ? h(Caution, {}, form.hasColon) : null,
     secret(form.password, password, (text) => setPasswords([text, repeated])),
     secret(form.repeat, repeated, (text) => setPasswords([password, text])),
     password.startsWith(repeated) ? null : h(Caution, {}, form.differs),

@@ -126,9 +126,13 @@ test('read-only mode rejects every route but those that are known to change noth
     if (status !== 403 || !text.includes('read-only mode')) permitted.push(`${method} ${path}`)
   }
   assert.deepEqual(permitted.toSorted(), [
+    'DELETE /topics/{name}/downloads/{id}',
     'POST /acls/plan',
+    'POST /brokers/{id}/settings/plan',
     'POST /groups/{name}/offsets/plan',
     'POST /subjects/{name}/check',
+    'POST /topics/{name}/records/resend-plan',
     'POST /topics/{name}/records/search',
+    'POST /topics/{name}/settings/plan',
   ])
 })

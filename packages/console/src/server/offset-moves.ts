@@ -5,10 +5,10 @@ import { describeTopics, listGroupOffsets } from '@ottla/client/admin'
 import { executeOffsetReset, planOffsetReset, type ResetTarget } from '@ottla/insight/changes'
 import { HttpError, orThrow } from '@ottla/service'
 import type { OffsetPlan } from '../api.ts'
-import { objectOf, textIn, wholeIn } from './api/route.ts'
+import { flagOf, objectOf, textIn, wholeIn } from './api/route.ts'
 import { requireComplete } from './change-results.ts'
 
-/** If the body names a topic, the plan also covers its partitions that have no committed offset. */
+/** With a topic or with `uncommitted`, the plan also covers the partitions that have no committed offset. */
 export async function previewMove(client: Client, group: string, body: unknown): Promise<OffsetPlan> {
   const move = objectOf(body)
   const target = targetOf(objectOf(move['to']))
@@ -16,7 +16,9 @@ export async function previewMove(client: Client, group: string, body: unknown):
   const name = move['topic'] === undefined ? null : textIn(move, 'topic')
   if (only !== undefined && name === null) throw new HttpError(400, '"partition" requires "topic"')
   const committed = await listGroupOffsets(client, group)
-  const resets = (name === null ? committed : await partitionsOf(client, name))
+  const topics = name === null ? [...new Set(committed.map(({ topic }) => topic))] : [name]
+  const isWhole = flagOf({ uncommitted: false, ...move }, 'uncommitted') || name !== null
+  const resets = (isWhole ? await partitionsOf(client, topics) : committed)
     .filter(({ partition }) => only === undefined || partition === only)
     .map(({ topic, partition }) => ({ topic, partition, target }))
   if (resets.length === 0) throw new HttpError(404, `Group "${group}" has no matching offsets to reset`)
@@ -54,8 +56,9 @@ function rowOf(value: unknown): OffsetPlan[number] {
   return { topic: textIn(row, 'topic'), partition, old, new: next }
 }
 
-async function partitionsOf(client: Client, name: string): Promise<{ topic: string; partition: number }[]> {
-  const [topic] = await describeTopics(client, [name])
-  orThrow(topic)
-  return topic!.partitions.map(({ partition }) => ({ topic: name, partition }))
+async function partitionsOf(client: Client, names: readonly string[]): Promise<{ topic: string; partition: number }[]> {
+  return (await describeTopics(client, names)).flatMap((described) => {
+    orThrow(described)
+    return described.partitions.map(({ partition }) => ({ topic: described.name, partition }))
+  })
 }

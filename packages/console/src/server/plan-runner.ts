@@ -26,6 +26,8 @@ const ignore = (): void => {}
 export class PlanRunner {
   /** Why the last plan has ended early, or null. */
   failure: string | null = null
+  /** All moves of the plan that is being executed. */
+  moves: readonly Move[] = []
   #run: Run | null = null
   #execution: Execution | null = null
 
@@ -76,11 +78,13 @@ export class PlanRunner {
     try {
       const client = await backgroundClient(done.signal)
       const options = { ...pace, signal, isOfUser: false, onStarted, onProgress: ignore, onRetry: ignore }
+      this.moves = moves
       this.#execution = new Execution(client, { snapshot, plan: { moves } }, { ...options, onThrottleLeft: ignore })
       const [error] = await this.#execution.run()
       if (error !== undefined) throw error
     } finally {
       this.#execution = null
+      this.moves = []
       done.abort()
     }
   }

@@ -15,7 +15,7 @@ function callerOf({ client }: TwoBrokers, { waiting = 0, errors = [] as Error[] 
     calls.push('start')
     return errors
   }
-  const plans = { waiting: Array(waiting), start, stop: () => calls.push('stop') } as unknown as PlanRunner
+  const plans = { waiting: Array(waiting), moves: [], start, stop: () => calls.push('stop') } as unknown as PlanRunner
   return { client, plans, calls, backgroundClient: async () => client, signal: new AbortController().signal }
 }
 

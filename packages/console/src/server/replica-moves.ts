@@ -24,7 +24,12 @@ import {
   withAdded,
 } from '@ottla/balance'
 import type { Client } from '@ottla/client'
-import { type AdminOptions, listPartitionReassignments, listTopics } from '@ottla/client/admin'
+import {
+  type AdminOptions,
+  alterPartitionReassignments,
+  listPartitionReassignments,
+  listTopics,
+} from '@ottla/client/admin'
 import { CLUSTER, checkPermissions } from '@ottla/insight/access'
 import { RESPONSE_MS_MAX } from '@ottla/insight/cluster'
 import { HttpError, httpErrorOf, type Caller as ServiceCaller } from '@ottla/service'
@@ -129,14 +134,39 @@ export async function startMoves(
 export async function cancelAll({ client, plans }: Caller): Promise<void> {
   // The brokers authorize the cancellation, but not the end of this console's plan.
   await requirePermissions(client, [{ ...CLUSTER, operation: 'alter' }], { isFinal: plans.waiting.length > 0 })
+  const planned = plans.moves
   await plans.stop()
-  const outcomes = await cancelMoves(client, await listPartitionReassignments(client), {})
+  const running = await listPartitionReassignments(client)
+  const outcomes = await cancelMoves(client, running, {})
   const errors = outcomes.flatMap(({ error }) => error ?? [])
   if (errors.length > 0)
     throw withContext(`${errors.length} of ${outcomes.length} moves were not cancelled.`, errors[0])
   await removeThrottle(client).catch((error) => {
     throw withContext('The moves were cancelled, but their throttle is still set.', error)
   })
+  const cancelled = new Set(outcomes.map(keyOf))
+  await restoreOrder(client, {
+    planned,
+    cancelled: running.filter((row) => cancelled.has(keyOf(row))).map(runningMoveOf),
+  })
+}
+
+/**
+ * A reassignment puts its target replicas first, and its cancellation keeps that order, as in Kafka. That can change
+ * the preferred leader. Only the plan knows the original order.
+ */
+async function restoreOrder(
+  client: Client,
+  { planned, cancelled }: Record<'planned' | 'cancelled', readonly PartitionMove[]>,
+): Promise<void> {
+  const identity = (move: PartitionMove): string => `${keyOf(move)} ${move.from.toSorted()} ${move.to}`
+  const left = new Map(cancelled.map((move) => [identity(move), move.from.join()]))
+  const changes = planned
+    .filter((move) => (left.get(identity(move)) ?? move.from.join()) !== move.from.join())
+    .map(({ topic, partition, from }) => ({ topic, partition, replicas: from }))
+  if (changes.length === 0) return
+  const { error } = (await alterPartitionReassignments(client, changes)).find(({ error }) => error !== null) ?? {}
+  if (error) throw withContext('The moves were cancelled, but the order of some replicas has changed.', error)
 }
 
 export async function finishMoves({ client, plans }: Caller): Promise<void> {

@@ -37,8 +37,18 @@ function openRoutes(setting: string | null): string[] {
 }
 
 test('shared credentials make only the changes of 0.4.0, and the setting can open every other route', () => {
-  assert.deepEqual(openRoutes(null), OF_0_4_0)
-  assert.deepEqual(openRoutes(' quotas '), [...OF_0_4_0, 'PATCH /quotas'].toSorted())
+  // These change nothing, or only send records.
+  const later = [
+    'DELETE /topics/{name}/downloads/{id}',
+    'POST /topics/{name}/records/resend',
+    'POST /topics/{name}/records/resend-plan',
+    'PATCH /groups/{name}/jobs',
+    'POST /brokers/{id}/settings/plan',
+    'POST /topics/{name}/settings/plan',
+  ]
+  const open = [...OF_0_4_0, ...later].toSorted()
+  assert.deepEqual(openRoutes(null), open)
+  assert.deepEqual(openRoutes(' quotas '), [...open, 'PATCH /quotas'].toSorted())
   assert.equal(openRoutes(ALL.join()).length, ROUTES.filter(({ method }) => method !== 'GET').length)
   assert.throws(() => openRoutes('schema'), /"schema" is not one of acls, /)
 })

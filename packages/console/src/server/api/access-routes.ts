@@ -14,7 +14,7 @@ import { ADDRESS_QUOTA_NAMES, CLIENT_QUOTA_NAMES, QUOTA_ENTITY_TYPES } from '@ot
 import { HttpError } from '@ottla/service'
 import type { QuotaEntry, StoredCredential, UserEntry } from '../../api.ts'
 import { requireComplete } from '../change-results.ts'
-import { objectOf, type Route, textIn } from './route.ts'
+import { flagOf, objectOf, type Route, textIn } from './route.ts'
 
 export const ACCESS_ROUTES: readonly Route[] = [
   {
@@ -64,7 +64,11 @@ export const ACCESS_ROUTES: readonly Route[] = [
     summary: 'Set or remove quotas of one entity. Its other quotas are unchanged',
     takes: 'QuotaChange',
     handle: async ({ body }, { client }) => {
-      const [error] = await alterQuotas(client, [quotaChangeOf(objectOf(body))])
+      const change = quotaChangeOf(objectOf(body))
+      const name = textOf(change.entity)
+      const exists = async () => (await listQuotas(client)).some(({ entity }) => textOf(entity) === name)
+      await checkExistence(objectOf(body), { what: `A quota of ${name}`, exists })
+      const [error] = await alterQuotas(client, [change])
       if (error) throw error
     },
   },
@@ -82,8 +86,20 @@ async function storeCredential(client: Client, wanted: Readonly<Record<string, u
   const enabled = await enabledMechanisms(client)
   const inUse = async () => (await listUserCredentials(client)).map(({ mechanism }) => mechanism)
   const mechanism = given ?? preferredMechanism(enabled ?? (await inUse()))
+  const exists = async () => (await credentialsOf(client, user)).length > 0
+  await checkExistence(wanted, { what: `User "${user}"`, exists })
   await setPassword(client, { user, password, mechanism })
   return { mechanism, accepted: enabled?.includes(mechanism) ?? null }
+}
+
+/** Kafka has one request for both creating and replacing, so this check precedes it as closely as possible. */
+async function checkExistence(
+  body: Readonly<Record<string, unknown>>,
+  { what, exists }: { readonly what: string; readonly exists: () => Promise<boolean> },
+): Promise<void> {
+  if (body['exists'] === undefined || flagOf(body, 'exists') === (await exists())) return
+  if (body['exists'] === true) throw new HttpError(404, `${what} no longer exists`, { code: 'RESOURCE_NOT_FOUND' })
+  throw new HttpError(409, `${what} already exists`, { code: 'DUPLICATE_RESOURCE' })
 }
 
 function quotaChangeOf({ names, limits }: Readonly<Record<string, unknown>>): QuotaChange {

@@ -14,7 +14,7 @@ export const AUDIT_ROUTES: readonly Route[] = [
     summary: 'Search the audit trail, from the newest event backwards. A long search ends with a cursor',
     query: {
       text: 'Words that must all occur in the sentence, the operation or the address of an event',
-      user: 'Text in the principal, in the name of the person, in one of its groups, or in the principal of a changed ACL',
+      user: 'Text in the principal, in the name of the person, in one of its groups, or in the user whose ACL, password or quota is changed',
       resource: 'Text in the type or the name of the resource, or in the principal of an ACL',
       kind: `One of ${KINDS.join(', ')}. An access is a read or a write of records, and notable is everything but successful authentications`,
       from: 'The earliest time, in milliseconds since the Unix epoch',

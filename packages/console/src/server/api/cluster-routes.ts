@@ -26,7 +26,15 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     path: '/cluster',
     summary: 'Describe the cluster, its brokers and its current problems',
     gives: 'ClusterOverview',
-    handle: async (_, context) => await context.memory.shared('overview', () => overview(context)),
+    handle: async (_, context): Promise<ClusterOverview> => {
+      const shared = await context.memory.shared('overview', () => overview(context))
+      // Otherwise the password is for a proxy.
+      const takesPassword = context.security().mechanism !== null || context.isCallerShared
+      return {
+        ...shared,
+        ...(takesPassword && /^Basic /i.test(context.headers['authorization'] ?? '') && { hasPassword: true }),
+      }
+    },
   },
   {
     method: 'GET',
@@ -106,6 +114,8 @@ async function overview({
     countTraffic(),
   ])
   const { clusterId, controllerId, brokers, hosts, topics, directories, problems, isPartial } = state
+  const byBroker = [...Map.groupBy(directories, ({ nodeId }) => nodeId)]
+  const cordoned = byBroker.filter(([, own]) => own.every(({ isCordoned }) => isCordoned)).map(([id]) => id)
   return {
     clusterId,
     version: VERSION,
@@ -118,6 +128,7 @@ async function overview({
     security: security(),
     controllerId,
     brokers,
+    ...(cordoned.length > 0 && { cordoned }),
     hosts,
     topics: topics.filter(({ isInternal }) => !isInternal).length,
     applicationTopics: topics.filter(({ name, isInternal }) => !isInternal && name !== '_schemas').length,

@@ -2,13 +2,13 @@
 
 import type { Client } from '@ottla/client'
 import { deleteGroups, describeGroups } from '@ottla/client/admin'
-import { countJobs, groupSettings, moveDeadJobs } from '@ottla/client/queue'
 import { listEvents } from '@ottla/insight/clients'
-import { describe, GROUP_MS_MAX, groupStats, lagHistory, STATS_GROUPS_MAX, summaries } from '@ottla/insight/groups'
+import { describe, groupStats, lagHistory, STATS_GROUPS_MAX, summaries } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
-import { failureOf } from '../change-results.ts'
+import type { GroupSummary } from '../../api.ts'
 import { carryOutMove, previewMove } from '../offset-moves.ts'
-import { type Route, wholeOf } from './route.ts'
+import { withPause } from './job-routes.ts'
+import { type ApiContext, type Route, wholeOf } from './route.ts'
 
 const MINUTES_MAX = 60
 /** Fits the offsets of about 30,000 partitions. */
@@ -20,7 +20,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     path: '/groups',
     summary: `List the groups that the caller may describe, by name. With more than ${STATS_GROUPS_MAX} groups their statistics are null`,
     gives: 'GroupSummary[]',
-    handle: async (_, context) => await summaries(context),
+    handle: async (_, context) => await withPauses(context, await summaries(context)),
   },
   {
     method: 'GET',
@@ -40,7 +40,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     handle: async ({ query }, context) => {
       const names = query.getAll('name')
       if (names.length > STATS_GROUPS_MAX) throw new HttpError(400, `Request at most ${STATS_GROUPS_MAX} groups`)
-      return await groupStats(context, names)
+      return await withPauses(context, await groupStats(context, names))
     },
   },
   {
@@ -48,7 +48,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     path: '/groups/{name}',
     summary: 'Describe a group with its members and its offsets by partition',
     gives: 'Group',
-    handle: async ({ part }, context) => await describe(context, part('name')),
+    handle: async ({ part }, context) => await withPause(context, await describe(context, part('name'))),
   },
   {
     method: 'DELETE',
@@ -75,28 +75,6 @@ export const GROUP_ROUTES: readonly Route[] = [
     handle: async ({ part }, { client }) => await listEvents(client, part('name')),
   },
   {
-    method: 'GET',
-    path: '/groups/{name}/jobs',
-    summary: 'Count the waiting, active, delayed and dead jobs of a queue, or records of a share group',
-    gives: 'JobCounts',
-    handle: async ({ part }, { client }) => {
-      const options = { timeoutMs: GROUP_MS_MAX }
-      const { deadTopic } = await groupSettings(client, part('name'), options)
-      return { ...(await countJobs(client, part('name'), options)), deadTopic }
-    },
-  },
-  {
-    method: 'POST',
-    path: '/groups/{name}/jobs/retry',
-    summary: 'Retry the dead jobs of a queue. Each job is retried only once',
-    gives: 'RetriedJobs',
-    handle: async ({ part }, { client, signal }) => {
-      const { error, ...moved } = await moveDeadJobs(client, part('name'), { signal })
-      if (error !== null) throw failureOf([error], `Jobs that were retried before the failure: ${moved.retried}`)
-      return moved
-    },
-  },
-  {
     method: 'POST',
     path: '/groups/{name}/offsets/plan',
     summary: 'Preview an offset reset. Changes nothing',
@@ -118,6 +96,11 @@ export const GROUP_ROUTES: readonly Route[] = [
     handle: async ({ part, body }, { client }) => await carryOutMove(client, part('name'), body),
   },
 ]
+
+/** Skips the groups without statistics, of which there may be thousands. */
+async function withPauses(context: ApiContext, groups: readonly GroupSummary[]): Promise<GroupSummary[]> {
+  return await Promise.all(groups.map((group) => (group.members === null ? group : withPause(context, group))))
+}
 
 /** Rejects unless the caller may describe the group. */
 async function authorizeGroup(group: string, client: Client): Promise<void> {

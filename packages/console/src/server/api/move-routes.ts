@@ -19,7 +19,7 @@ import { HttpError } from '@ottla/service'
 import type { MovePlan, MovesCancellation, PartitionMove } from '../../api.ts'
 import { cancelAll, describeMoves, finishMoves, startMoves } from '../replica-moves.ts'
 import { requirePermissions } from '../required-permissions.ts'
-import { type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
+import { type ApiContext, flagOf, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
 /** This bounds the request. The command line executes a plan of any size. */
 const MOVES_MAX = 10_000
@@ -69,8 +69,7 @@ export const MOVE_ROUTES: readonly Route[] = [
       const bytesPerSecond = wholeIn(wanted, 'bytesPerSecond') ?? null
       if (bytesPerSecond !== null && bytesPerSecond < 1) throw new HttpError(400, '"bytesPerSecond" must be positive')
       const drain = wanted['drain'] === undefined ? [] : brokersIn(wanted, 'drain')
-      const { gradual: isGradual = false } = wanted
-      if (typeof isGradual !== 'boolean') throw new HttpError(400, '"gradual" must be true or false')
+      const isGradual = flagOf({ gradual: false, ...wanted }, 'gradual')
       const weakenedMax = wholeIn(wanted, 'weakened') ?? Number.POSITIVE_INFINITY
       await startMoves(context, { moves: movesOf(wanted['moves']), bytesPerSecond, drain, isGradual, weakenedMax })
     },

@@ -26,6 +26,9 @@ const REQUESTS: Readonly<Record<string, Omit<RouteRequest, 'line'> & { readonly 
   'POST /topics/{name}/records/resend': { body: RESEND },
   'POST /topics/{name}/partitions': { body: { total: 2 } },
   'PATCH /topics/{name}/settings': { body: { 'retention.ms': '-1' } },
+  'POST /topics/{name}/settings/plan': { body: { 'retention.ms': '0' } },
+  'POST /brokers/{id}/settings/plan': { body: { 'log.retention.ms': '0' }, shows: /"t"/ },
+  'PATCH /groups/{name}/jobs': { body: { paused: false } },
   'POST /topics/{name}/deletions': { body: { plan: [{ partition: 0, start: 0, end: 3, before: 1 }] } },
   'GET /groups': { shows: /"g"/ },
   'GET /group-figures': { query: 'name=g', shows: /"g"/ },
@@ -86,6 +89,7 @@ test('each route of the console needs the permissions in the table, and no other
   await queue
     .work(() => closing.abort(), { signal: closing.signal })
     .catch((error) => (closing.signal.aborted ? undefined : Promise.reject(error)))
+  await ok(lineOf('PATCH /groups/{name}/jobs'), { paused: false })
   const headers = [{ key: '__dlq.errors.topic', value: 'q' }]
 
   await fixture.assertPermissions(async ({ name }) => {

@@ -21,6 +21,8 @@ export interface ApiContext extends CallerRegistry {
   readonly user: string | null
   readonly signedInAs: string | null
   readonly security: Caller['security']
+  readonly headers: Caller['headers']
+  readonly isCallerShared: boolean
   readonly readOnly: boolean
   /** The kinds of changes that `console.shared.changes` would have to allow for this caller. */
   readonly locked: readonly string[]
@@ -85,6 +87,12 @@ export function wholeIn(body: Readonly<Record<string, unknown>>, name: string): 
   if (typeof value !== 'number' || !Number.isSafeInteger(value)) {
     throw new HttpError(400, `"${name}" must be an integer`)
   }
+  return value
+}
+
+export function flagOf(body: Readonly<Record<string, unknown>>, name: string): boolean {
+  const value = body[name]
+  if (typeof value !== 'boolean') throw new HttpError(400, `"${name}" must be true or false`)
   return value
 }
 

@@ -17,6 +17,7 @@ import { AUDIT_ROUTES } from './audit-routes.ts'
 import { CLIENT_ROUTES } from './client-routes.ts'
 import { CLUSTER_ROUTES } from './cluster-routes.ts'
 import { GROUP_ROUTES } from './group-routes.ts'
+import { JOB_ROUTES } from './job-routes.ts'
 import { MOVE_ROUTES } from './move-routes.ts'
 import { openApi } from './openapi.ts'
 import { PERMISSION_ROUTES } from './permission-routes.ts'
@@ -33,6 +34,9 @@ export const API = '/api/v1'
  */
 const OPENED_RECORDS_MAX = 8
 
+/** The names `.` and `..`, which a URL cannot have as a segment. */
+const DOT_NAME = /^\/api\/v1\/(?:groups|users)\/\$(\.\.?)(?:\/|$)/
+
 export const BODY_BYTES_MAX = 64 * 1024
 
 export const ROUTES: readonly Route[] = [
@@ -48,6 +52,7 @@ export const ROUTES: readonly Route[] = [
   ...TOPIC_ROUTES,
   ...RECORD_ROUTES,
   ...GROUP_ROUTES,
+  ...JOB_ROUTES,
   ...CLIENT_ROUTES,
   ...SCHEMA_ROUTES,
   ...ACL_ROUTES,
@@ -87,7 +92,8 @@ export function addApi(
         isRegistryShared: registry.isShared && registry.registry !== null,
       }
       changes.require(route, sharing)
-      const part = (name: string): string => req.param(name) ?? ''
+      const dots = DOT_NAME.exec(req.path)?.[1]
+      const part = (name: string): string => (name === 'name' && dots) || (req.param(name) ?? '')
       await route.authorize?.(part('name'), client)
       const limit = { bytesMax: route.bodyBytesMax ?? BODY_BYTES_MAX }
       const body = route.takes === undefined ? null : ((await env.body.json(limit)) ?? null)
@@ -96,6 +102,7 @@ export function addApi(
         ...shared,
         ...env,
         ...registry,
+        isCallerShared: env.isShared,
         locked: changes.lockedKinds(sharing),
         client,
         memory,

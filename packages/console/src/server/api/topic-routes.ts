@@ -21,8 +21,9 @@ import {
 } from '@ottla/insight/cluster'
 import { groupsOfTopic } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
-import type { Setting, Topic, TopicSummary } from '../../api.ts'
+import type { Setting, SettingChanges, Topic, TopicDefaults, TopicSummary } from '../../api.ts'
 import { carryOutDeletion, oldestRecordMs, previewDeletion } from '../old-records.ts'
+import { defaultsOf, previewLoss } from '../settings-loss.ts'
 import { requireBrokerSettings } from '../shared-changes.ts'
 import { type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
@@ -58,6 +59,18 @@ export const TOPIC_ROUTES: readonly Route[] = [
       }
       const [created] = await createTopics(client, [topic])
       orThrow(created)
+    },
+  },
+  {
+    method: 'GET',
+    path: '/topic-defaults',
+    summary: 'Get the numbers of partitions and replicas that a new topic would have',
+    query: { name: 'The new topic, for a caller who may not create topics with every name' },
+    gives: 'TopicDefaults',
+    handle: async ({ query }, context): Promise<TopicDefaults> => {
+      const { partitions = null, replicationFactor = null } =
+        (await defaultsOf(context, query.get('name') ?? undefined)) ?? {}
+      return { partitions, replicationFactor }
     },
   },
   {
@@ -122,8 +135,8 @@ export const TOPIC_ROUTES: readonly Route[] = [
     summary: 'Preview the deletion of the records that are older than a timestamp. Changes nothing',
     query: { before: 'The timestamp, in milliseconds since the Unix epoch' },
     gives: 'DeletionPlan',
-    handle: async ({ part, query }, { client }) =>
-      await previewDeletion(client, part('name'), wholeOf(query.get('before') ?? '', 'The time')),
+    handle: async ({ part, query }, context) =>
+      await previewDeletion(context, part('name'), wholeOf(query.get('before') ?? '', 'The time')),
   },
   {
     method: 'POST',
@@ -152,21 +165,34 @@ function settingRoutes(type: 'topic' | 'broker', path: string): Route[] {
       },
     },
     {
+      method: 'POST',
+      path: `${path}/settings/plan`,
+      summary: `Preview what new settings of a ${type} would delete. Changes nothing`,
+      takes: 'SettingChanges',
+      gives: 'SettingsLoss',
+      changes: false,
+      handle: async ({ part, body }, context) => await previewLoss(context, resourceOf(part), changesOf(body)),
+    },
+    {
       method: 'PATCH',
       path: `${path}/settings`,
       summary: `Change settings of a ${type}; null restores the default. Other settings are unchanged`,
       takes: 'SettingChanges',
       handle: async ({ part, body }, { client, locked }) => {
         if (type === 'broker') requireBrokerSettings(Object.keys(objectOf(body)), locked)
-        const changes = Object.entries(objectOf(body)).map(([name, value]) => {
-          if (value === null) return { name, operation: 'delete' as const, value }
-          if (typeof value !== 'string') throw new HttpError(400, `"${name}" must be a string or null`)
-          return { name, operation: 'set' as const, value }
+        const changes = Object.entries(changesOf(body)).map(([name, value]) => {
+          return { name, operation: value === null ? ('delete' as const) : ('set' as const), value }
         })
         orThrow((await incrementalAlterConfigs(client, [{ resource: resourceOf(part), changes }]))[0])
       },
     },
   ]
+}
+
+function changesOf(body: unknown): SettingChanges {
+  const [wrong] = Object.entries(objectOf(body)).find(([, value]) => value !== null && typeof value !== 'string') ?? []
+  if (wrong !== undefined) throw new HttpError(400, `"${wrong}" must be a string or null`)
+  return body as SettingChanges
 }
 
 function summaryOf({ name, isInternal, partitions }: TopicDescription): TopicSummary {
