@@ -61,8 +61,6 @@ interface TopicCopy {
 }
 
 const PASSES_MAX = 20
-/** A partition that merges its small segments has two open files and a buffer. */
-const FINISHING_MAX = 32
 const OVERTAKEN_TEXT =
   'The cluster removes its records faster than they are copied. Raise --rate-limit, or the retention or min.compaction.lag.ms of the topic'
 
@@ -199,8 +197,7 @@ class TopicCopies implements Disposable {
     const topics: TopicBackup[] = []
     const copies = this.#copies
     const finish = async (copy: PartitionCopy) => [copy, await copy.finish()] as const
-    const atOnceMax = Math.min(FINISHING_MAX, sink.partitionsAtOnceMax)
-    const stored = new Map(await mapUntilFailure(copies, finish, { signal, atOnceMax }))
+    const stored = new Map(await mapUntilFailure(copies, finish, { signal, atOnceMax: sink.mergesAtOnceMax }))
     for (const { topic, partitions } of this.#topics.values()) {
       const { partitionCount: _, ...definition } = topic
       // A tombstone may have expired while its key's record was being copied, so the next backup must not continue.

@@ -20,6 +20,8 @@ export interface FetchingOptions {
   readonly onProgress?: ((done: { readonly records: number; readonly bytes: number }) => void) | undefined
 }
 
+/** Each partition that is being fetched has an open segment. */
+const PARTITIONS_AT_ONCE_MAX = 128
 /** The remaining partitions count as damaged if no batch arrives for this long, which is enough for a failover. */
 const STALLED_MS_MAX = 60_000
 /** How long a topic may be missing before the topics are listed again. */
@@ -50,14 +52,12 @@ export class Fetching {
    * Resolves with the copies that are incomplete. Either their log was deleted or truncated meanwhile, or they have been
    * added to `damage`.
    */
-  async fetch(
-    ranges: readonly Range[],
-    { partitionsAtOnceMax }: Pick<SegmentSink, 'partitionsAtOnceMax'>,
-  ): Promise<PartitionCopy[]> {
+  async fetch(ranges: readonly Range[], sink: SegmentSink): Promise<PartitionCopy[]> {
     const open = ranges.filter(({ offset, untilOffset }) => offset < untilOffset)
     const failed: PartitionCopy[] = []
-    for (let at = 0; at < open.length; at += partitionsAtOnceMax) {
-      const some = open.slice(at, at + partitionsAtOnceMax)
+    while (open.length > 0) {
+      const counts = open.slice(0, PARTITIONS_AT_ONCE_MAX).map(({ offset, untilOffset }) => untilOffset - offset)
+      const some = open.splice(0, sink.beginGroup(counts))
       failed.push(...(await this.#fetchAtOnce(some)))
       const closed = await Promise.allSettled(some.map(({ copy }) => copy.pause()))
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason

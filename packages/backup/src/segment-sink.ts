@@ -6,8 +6,10 @@ import { type Segment, segmentPath } from './manifest.ts'
 export interface SegmentSink {
   /** A segment ends with the batch that reaches this size. */
   readonly segmentBytesMax: number
-  /** How many partitions may have an open segment. */
-  readonly partitionsAtOnceMax: number
+  /** How many partitions may merge their small segments at once. */
+  readonly mergesAtOnceMax: number
+  /** Takes the numbers of offsets to copy in the next partitions, and returns how many of these are copied together. */
+  beginGroup(offsetCounts: readonly number[]): number
   create(partitionName: string, baseOffset: number): NewSegment
   /** Gives up a segment of `create`, so that its offset can be written again. */
   discard(partitionName: string, baseOffset: number): void
@@ -27,13 +29,17 @@ export interface NewSegment extends Disposable {
 export class DiskSink implements SegmentSink {
   /** Expired records leave the backups in whole segments, so segments are smaller than a broker's. */
   readonly segmentBytesMax = 128 * 1024 * 1024
-  readonly partitionsAtOnceMax = 128
+  readonly mergesAtOnceMax = 32
   readonly #disk: Disk & Partial<Pick<NodeDisk, 'link'>>
   readonly #path: string
 
   constructor(disk: Disk & Partial<Pick<NodeDisk, 'link'>>, path: string) {
     this.#disk = disk
     this.#path = path
+  }
+
+  beginGroup(offsetCounts: readonly number[]): number {
+    return offsetCounts.length
   }
 
   create(partitionName: string, baseOffset: number): NewSegment {

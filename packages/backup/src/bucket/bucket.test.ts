@@ -224,3 +224,18 @@ test('a download states and checks its space, outlasts the backup, and replaces 
   await serving[Symbol.asyncDispose]()
   assert.deepEqual([namesOf(), disk.openFiles], [['foreign', 'ottla-download-new'], 0])
 })
+
+test('partitions with few new records are copied together, and share the memory of four with many', async () => {
+  await using writing = await new MemoryBucket().open().beginWriting(0)
+  const { sink } = writing
+  for (const [partitions, offsets, length, mebibytes] of [
+    [128, 512, 128, 0.5],
+    [128, 8192, 8, 8],
+    [128, 1e6, 4, 16],
+    [1, 1e6, 1, 16],
+  ] as const)
+    assert.deepEqual(
+      [sink.beginGroup(Array(partitions).fill(offsets)), sink.segmentBytesMax / 2 ** 20],
+      [length, mebibytes],
+    )
+})

@@ -5,12 +5,18 @@ import type { Segment } from '../manifest.ts'
 import type { NewSegment, SegmentSink } from '../segment-sink.ts'
 import { type BucketObjects, segmentKey } from './objects.ts'
 
+/** The open segments share this memory. */
+const OPEN_BYTES_MAX = 64 * 1024 * 1024
+/** Few partitions with many new records are copied together, so that their segments are large. */
+const GROUP_LENGTH_MIN = 4
+/** Many with few records are, so that a later pass is short, and compaction does not overtake it. */
+const GROUP_OFFSETS_MAX = 65_536
 const UPLOADS_MAX = 16
 const UPLOAD_BYTES_MAX = 32 * 1024 * 1024
 
 export class BucketSink implements SegmentSink {
-  readonly segmentBytesMax = 16 * 1024 * 1024
-  readonly partitionsAtOnceMax = 4
+  segmentBytesMax = OPEN_BYTES_MAX / GROUP_LENGTH_MIN
+  readonly mergesAtOnceMax = GROUP_LENGTH_MIN
   readonly #objects: BucketObjects
   readonly #id: string
   readonly #disk: Disk
@@ -24,6 +30,18 @@ export class BucketSink implements SegmentSink {
     this.#objects = objects
     this.#id = id
     this.#disk = disk
+  }
+
+  beginGroup(offsetCounts: readonly number[]): number {
+    let length = 0
+    let sum = 0
+    for (const count of offsetCounts) {
+      sum += count
+      if (length >= GROUP_LENGTH_MIN && sum > GROUP_OFFSETS_MAX) break
+      length++
+    }
+    this.segmentBytesMax = OPEN_BYTES_MAX / Math.max(GROUP_LENGTH_MIN, length)
+    return length
   }
 
   create(partitionName: string): NewSegment {
