@@ -17,6 +17,8 @@ type Answers = ReadonlyMap<string, Awaited<ReturnType<AskBroker>>>
 /** A broker of a new cluster may listen just before it knows its first users. */
 const LOGIN_ATTEMPTS_MAX = 3
 const LOGIN_BACKOFF_MS = 1_000
+/** A running broker reports its own values of these, whatever its file has. */
+const SET_AT_START = ['broker.id', 'listeners', 'listener.security.protocol.map', 'cordoned.log.dirs']
 const IMPORTING = 'ssh HOST sudo cat /etc/ottla/server.properties | ottla setup update DIRECTORY --import -'
 const IF_STALE = `Install the newest file. If the hosts were edited by hand, bring their settings into the directory: ${IMPORTING}`
 
@@ -154,7 +156,8 @@ async function differences(target: Target, { own, views }: Compared): Promise<st
   const valueText = (name: string, settings: Compared['own']) =>
     settings.has(name) ? `${name}=${settings.get(name)}` : `no ${name}`
   const isOfOneHost = (name: string) =>
-    OF_ONE_HOST.includes(name) || cluster.hosts.some(({ settings }) => settingsIn(settings.join('\n')).has(name))
+    [...OF_ONE_HOST, ...SET_AT_START].includes(name) ||
+    cluster.hosts.some(({ settings }) => settingsIn(settings.join('\n')).has(name))
   const lacking = [...running[0]!.keys()].filter(
     (name) => !AGREED_SETTINGS.includes(name) && !isFixed(name, target.file) && !isOfOneHost(name) && !isKnown(name),
   )

@@ -200,7 +200,12 @@ export class FakeSite {
       port: 9093 + 10 * Math.floor(nodeId / 1000),
       ...(!this.hosts.get(host)?.brokerIds.includes(nodeId) && { isFenced: true as const }),
     }))
-    return { type: 'answered', clusterId: 'ours', brokers, settings: withSettings ? peer.settings : new Map() }
+    return {
+      type: 'answered',
+      clusterId: 'ours',
+      brokers,
+      settings: withSettings ? new Map(peer.settings).set('broker.id', peer.settings.get('node.id')!) : new Map(),
+    }
   }
 
   /** Restarts the brokers, which then read their settings. */
