@@ -270,6 +270,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
         ...within(
           'tests/compat',
           'console/console',
+          'console/daily-work',
           'console/ottla',
           'console/operations',
           'console/records',
