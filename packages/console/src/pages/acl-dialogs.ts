@@ -204,7 +204,7 @@ function AclDialog(props: AclDialogProps): JSX.Element {
 }
 
 function Plan({
-  plan: { acls, warnings, notes },
+  plan: { acls, warnings, superUsers = [] },
   isNew,
 }: {
   plan: AclPlan
@@ -215,6 +215,7 @@ function Plan({
   const ofResources = warnings.flatMap(({ kind, certain, ...resource }) =>
     kind === 'locks-out' ? [] : [form[kind](resourceText(resource, t), certain)],
   )
+  const notes = superUsers.map(({ kind, principals }) => t.aclMistakes.superUsers[kind](principals.join(', ')))
   const within = (texts: readonly string[], max: number): readonly string[] =>
     texts.length <= max ? texts : [...texts.slice(0, max), form.more(format.count(texts.length - max))]
   const lines =
@@ -229,8 +230,6 @@ function Plan({
       { class: 'plan', tabIndex: 0, 'aria-label': t.plan },
       within(lines, ACLS_SHOWN_MAX).map((line) => h('li', { key: line }, line)),
     ),
-    [...within(ofResources, WARNINGS_SHOWN_MAX), ...notes.filter((text) => !text.startsWith('"'))].map((text) =>
-      h(Caution, { key: text }, text),
-    ),
+    [...within(ofResources, WARNINGS_SHOWN_MAX), ...notes].map((text) => h(Caution, { key: text }, text)),
   )
 }

@@ -50,10 +50,6 @@ export async function aclWarnings(
   return warningsOf(change, { existing, author, allowsUnlisted })
 }
 
-export async function superUserNotes(client: Client, added: readonly Acl[]): Promise<string[]> {
-  return (await superUserWarnings(client, added)).map(superUserText)
-}
-
 export function superUserText({ kind, principals }: SuperUserWarning): string {
   if (kind === 'unknown')
     return 'A deny rule has no effect on super users, and the brokers do not show you who they are.'

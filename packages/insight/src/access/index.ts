@@ -4,7 +4,7 @@
  */
 
 export { type AccessOptions, accessQueryOf } from './access-query.ts'
-export { type AclChange, aclWarnings, superUserNotes } from './acl-consequences.ts'
+export { type AclChange, aclWarnings, superUserText, superUserWarnings } from './acl-consequences.ts'
 export {
   type AclOptions,
   aclsOf,

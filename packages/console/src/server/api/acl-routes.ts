@@ -8,7 +8,8 @@ import {
   checkedAcl,
   principalOf,
   ruleText,
-  superUserNotes,
+  superUserText,
+  superUserWarnings,
 } from '@ottla/insight/access'
 import { addAcls, removeAcls } from '@ottla/insight/changes'
 import { ACL_OPERATIONS, ACL_RESOURCE_TYPES } from '@ottla/protocol'
@@ -53,13 +54,15 @@ export const ACL_ROUTES: readonly Route[] = [
     handle: async ({ body }, { client, user }): Promise<AclPlan> => {
       const change = changeOf(body)
       const [add, remove] = 'add' in change ? [change.add, []] : [[], await matchingAcls(client, [change.remove])]
+      const superUsers = await superUserWarnings(client, add)
       return {
         acls: [...add, ...remove].map(entryOf),
         warnings: await aclWarnings(client, { change: { add, remove }, user }),
         notes: [
           ...new Set(add.flatMap((acl) => checkedAcl(acl)?.trimEnd().split('\n') ?? [])),
-          ...(await superUserNotes(client, add)),
+          ...superUsers.map(superUserText),
         ],
+        ...(superUsers.length > 0 && { superUsers }),
       }
     },
   },
