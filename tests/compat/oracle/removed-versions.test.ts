@@ -8,7 +8,7 @@ import { runScenario } from './run.ts'
 import type { Scenario } from './scenario.ts'
 
 /**
- * The intended differences, which docs/reference/protocol-differences.md explains under "Versions that Kafka 4 has
+ * The intended differences, which packages/broker/differences.md explains under "Versions that Kafka 4 has
  * removed".
  */
 const INTENDED: readonly RegExp[] = [

@@ -39,7 +39,7 @@ export function wording(text = /(?<=Exception: )(?!org\.|java\.).*/): Difference
 
 /** A link to a section of the list of all differences. */
 export function explained(text: string, section: string): string {
-  return `[${text}](protocol-differences.md#${section})`
+  return `[${text}](#${section})`
 }
 
 /** For `Side.until`: the output must not contain this. */

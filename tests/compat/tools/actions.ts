@@ -17,13 +17,14 @@ const NOT_COMPARED: readonly Action[] = [
   {
     script: 'connect-mirror-maker',
     action: '',
-    remark: 'Not run. It is built on the workers of Kafka Connect. [`ottla link`](../operate/migration.md) replaces it',
+    remark:
+      'Not run. It is built on the workers of Kafka Connect. [`ottla link`](../../docs/operate/migration.md) replaces it',
   },
   { script: 'connect-plugin-path', action: '`list`, `sync-manifests`', remark: OFFLINE },
   {
     script: 'kafka-jmx',
     action: '',
-    remark: 'Does not work, because Ottla has no JMX. Read its [metrics](metrics.md) over HTTP',
+    remark: 'Does not work, because Ottla has no JMX. Read its [metrics](../../docs/reference/metrics.md) over HTTP',
   },
   {
     script: 'kafka-metadata-shell',

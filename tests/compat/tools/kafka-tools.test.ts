@@ -32,8 +32,8 @@ test('extracts only the warnings and errors about a topic’s files from Kafka�
   assert.deepEqual(complaints(log.join('\n'), 'shared-log'), log.slice(2, 4))
 })
 
-test('the manual’s table lists each action that differs, and UPDATE_MANUAL=1 rewrites it', () => {
-  const path = `${REPOSITORY}docs/reference/tested-clients.md`
+test('the table of differences lists each action that differs, and UPDATE_MANUAL=1 rewrites it', () => {
+  const path = `${REPOSITORY}packages/broker/differences.md`
   const page = readFileSync(path, 'utf8')
   const expected = `${page.slice(0, page.indexOf(TABLE_HEAD))}${tableOf(ACTIONS)}\n`
   if (process.env['UPDATE_MANUAL'] === '1') writeFileSync(path, expected)

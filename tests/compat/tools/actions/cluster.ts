@@ -7,7 +7,7 @@ const features = actionsOf('kafka-features')
 const EPOCH = { varies: /Epoch: \d+/ }
 const NO_VOTERS = {
   reason:
-    'Fails as unsupported: there are no [KRaft controllers](kafka-differences.md#metadata-is-in-postgresql-or-etcd)',
+    'Fails as unsupported: there are no [KRaft controllers](../../docs/reference/kafka-differences.md#metadata-is-in-postgresql-or-etcd)',
 }
 const APIS = [
   {
@@ -71,7 +71,7 @@ export const CLUSTER_ACTIONS: readonly Action[] = [
     },
     {
       reason:
-        'The controller is the leader, every broker is a voter, and an offset is a [revision of the store](protocol-differences.md#the-metadata-quorum)',
+        'The controller is the leader, every broker is a voter, and an offset is a [revision of the store](#the-metadata-quorum)',
     },
     wording(),
   ),

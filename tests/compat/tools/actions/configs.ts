@@ -105,8 +105,7 @@ export const CONFIG_ACTIONS: readonly Action[] = [
       await side.run(`${ALTER} --broker 2 --delete-config no.such.setting`, COMPLETED)
     },
     {
-      reason:
-        'Setting an unknown name is [rejected](protocol-differences.md#unknown-settings-are-rejected), because there are no plug-ins',
+      reason: 'Setting an unknown name is [rejected](#unknown-settings-are-rejected), because there are no plug-ins',
     },
     MIN_ISR,
     wording(),
@@ -180,7 +179,7 @@ export const CONFIG_ACTIONS: readonly Action[] = [
     },
     {
       reason:
-        'Besides `root`, the [loggers](../operate/configuration.md#logging-signals-and-exit-codes) are parts of the broker instead of Java classes',
+        'Besides `root`, the [loggers](../../docs/operate/configuration.md#logging-signals-and-exit-codes) are parts of the broker instead of Java classes',
     },
     wording(),
   ),
