@@ -239,3 +239,80 @@ test('partitions with few new records are copied together, and share the memory 
       [length, mebibytes],
     )
 })
+
+test('a run takes no id whose backup has come and gone, and shares only with the newest backup', async () => {
+  const bucket = new MemoryBucket()
+  let others = 2
+  const put: ObjectStore['put'] = async (...values) => {
+    for (; others > 0; others--) await replaceAll(bucket)
+    return await bucket.store.put(...values)
+  }
+  assert.equal((await copyLogs(openWith(bucket, { put }), upTo(2))).backup.id, THIRD)
+  await bucket.store.put('manifests/2037-01-01T00-00-00Z', bytesSource(TOMBSTONE))
+  const writer = bucket.open()
+  await using writing = await writer.beginWriting(0)
+  assert.deepEqual([writing.id, writer.ids()], ['1970-01-01T00-00-03Z', [THIRD]])
+})
+
+test('--keep removes nothing if one backup has replaced another since its first listing', async () => {
+  const bucket = new MemoryBucket()
+  await replaceAll(bucket)
+  let listings = 0
+  const list: ObjectStore['list'] = async (prefix, options) => {
+    if (prefix === 'runs/' && options?.after === undefined && ++listings === 2)
+      await (await copyLogs(bucket.open(), upTo(1), { full: true })).prune(2)
+    return await bucket.store.list(prefix, options)
+  }
+  assert.match(`${(await replaceAll(bucket, { list })).spared}`, /another run has just changed the backups/)
+})
+
+test('a run outlasts nine failures of each request, and waits for its last upload', async () => {
+  const bucket = new MemoryBucket()
+  const attempts = new Map<string, number>()
+  const putWith = (failures: number, failure: ObjectFailure = 'unavailable'): ObjectStore['put'] => {
+    attempts.clear()
+    return async (key, ...rest) => {
+      if (!key.startsWith('segments/')) return await bucket.store.put(key, ...rest)
+      await nextTurn()
+      attempts.set(key, (attempts.get(key) ?? 0) + 1)
+      return attempts.get(key)! <= failures ? await failing(failure)() : await bucket.store.put(key, ...rest)
+    }
+  }
+  await replaceAll(bucket, { put: putWith(9) })
+  await assert.rejects(replaceAll(bucket, { put: putWith(10) }), { failure: 'unavailable' })
+  await assert.rejects(replaceAll(bucket, { put: putWith(1, 'denied') }), { failure: 'denied' })
+  assert.equal((await bucket.backups()).length, 1)
+})
+
+test('a large segment is read in ranges, and only once for all backups that share it', async () => {
+  const bucket = new MemoryBucket()
+  const { backup } = await copyLogs(bucket.open(), upTo(20_000))
+  let count = 0
+  const get: ObjectStore['get'] = (key, range) => {
+    if (key.startsWith('segments/')) count++
+    return bucket.store.get(key, range)
+  }
+  const reader = openWith(bucket, { get })
+  await reader.refresh({ withSegments: true })
+  const verifier = new Verifier(reader, { signal })
+  for (const _ of [1, 2]) assert.deepEqual(await verifier.problemsOf(backup), [])
+  assert.equal(count, 4)
+})
+
+test('a reader lists only the manifests, and reads no tombstone, but a manifest that has changed', async () => {
+  const bucket = new MemoryBucket()
+  for (const end of [1, 2]) await (await copyLogs(bucket.open(), upTo(end))).prune(2)
+  await bucket.store.put(`manifests/${FIRST}`, bytesSource(TOMBSTONE))
+  const requested = new Set<string>()
+  const reader = openWith(bucket, {
+    get: (key, range) => requested.add(key) && bucket.store.get(key, range),
+    list: (prefix, options) => requested.add(prefix) && bucket.store.list(prefix, options),
+  })
+  await reader.refresh()
+  const key = `manifests/${SECOND}`
+  assert.deepEqual([...requested], ['manifests/', key])
+  bucket.nowMs++
+  await bucket.store.put(key, bytesSource((await bucket.get(key)).fill(0)))
+  await reader.refresh()
+  assert.ok(reader.read(SECOND) instanceof Error)
+})
