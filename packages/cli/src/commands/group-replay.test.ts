@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { deflateRawSync } from 'node:zlib'
 import { seededRandom } from '@ottla/base'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import { Kafka } from '@ottla/client/kafka'
@@ -238,4 +239,16 @@ test('a progress beyond the end of its partition deletes nothing, and is not ren
   assert.deepEqual(await values(), { sent: '', dead: 'ab' })
   await pass(60)
   assert.match((await run(REPLAY)).text, /Replayed 2 /)
+})
+
+test('dead letters that the console has resent are skipped and deleted, and no advice forgets them', async (t) => {
+  const { kafka, time, run, values } = await withLetters(t, 'a-bc')
+  const metadata = `replayed 0-0 1 ${deflateRawSync('2,1').toString('base64')}`
+  const offsets = [{ topic: 'dead', partition: 0, offset: 0, metadata }]
+  await time.until(kafka.admin().then((admin) => admin.alterGroupOffsets('g.replay-dead-letters', { offsets })))
+  await run('topic alter a --set cleanup.policy=compact')
+  assert.match((await run(DELETE)).text, /offset 1 of .* or edit and resend the dead letter in the console/)
+  await run('topic alter a --set cleanup.policy=delete')
+  assert.match((await run(DELETE)).text, /Replayed 2 .*\nDeleted 4 /)
+  assert.deepEqual(await values(), { sent: '-ac', dead: '' })
 })

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
 import { HttpError } from '@ottla/service'
-import { handleAudited } from './record-audit.ts'
+import { auditResend, handleAudited } from './record-audit.ts'
 
 const RECORDS = '/topics/{name}/records'
 const TOPIC = { type: 'topic', name: 'a' }
@@ -24,6 +24,7 @@ for (const [method, path, changes, activity, resource] of [
   ['GET', `${RECORDS}/{offset}`, undefined, 'read', TOPIC],
   ['POST', `${RECORDS}/preview`, false, 'read', TOPIC],
   ['POST', RECORDS, undefined, 'write', TOPIC],
+  ['POST', `${RECORDS}/resend`, undefined, 'read', TOPIC],
   ['POST', '/groups/{name}/jobs/retry', undefined, 'update', { type: 'group', name: 'a' }],
 ] as const) {
   test(`${method} ${path} is audited before it returns`, async () => {
@@ -81,3 +82,14 @@ test(
     assert.deepEqual(await countsAtLines(), [1, 1, 2, 2])
   }),
 )
+
+test('a resend is audited as a write to each target, even if it fails', async () => {
+  const events: string[] = []
+  const context: Parameters<typeof auditResend>[1] = {
+    topics: new Map(Object.entries({ a: 1, b: 1 })),
+    recordAccess: async ({ activity, resource, status }) => void events.push(`${activity} ${resource.name} ${status}`),
+  }
+  await auditResend(Promise.resolve(), context)
+  await assert.rejects(auditResend(Promise.reject(new Error('Planted')), context), /Planted/)
+  assert.deepEqual(events, ['write a success', 'write b success', 'write a unknown', 'write b unknown'])
+})
