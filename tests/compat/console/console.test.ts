@@ -204,7 +204,7 @@ describe('the console', available, () => {
     // The connection closes before the response is complete.
     await held[0]!.fulfill({ body: '' })
     await page.unroute(/search=customer-77/)
-    await page.getByText('The broker is not responding').waitFor()
+    await page.getByText('The broker is not responding. Retrying…').waitFor()
     await page.clock.fastForward(5_000)
     await page.getByText('204 read, 1 found.').waitFor()
     await page.context().close()

@@ -287,8 +287,11 @@ function without(rows: readonly RecordRow[], others: readonly RecordRow[]): read
   return rows.filter((row) => !known.has(positionName(row)))
 }
 
+/** Both the search and the live view try again after a lost connection. */
 function asFailure(error: unknown): HttpError {
-  if (error instanceof HttpError) return error
   // The browser throws a TypeError if the connection closes in the middle of a response.
-  return new HttpError(error instanceof TypeError ? '' : String(error), { status: 0, code: null })
+  const message = error instanceof TypeError ? '' : String(error)
+  const failure = error instanceof HttpError ? error : new HttpError(message, { status: 0, code: null })
+  failure.isRetried = failure.status === 0
+  return failure
 }

@@ -7,14 +7,13 @@ import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insigh
 import { h, type JSX } from 'preact'
 import { useCallback, useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Content, RecordRow } from '../api.ts'
-import { HttpError } from './api-client.ts'
 import { nowMs, rememberedList, rememberList } from './browser.ts'
 import { ChangeButton } from './change-dialog.ts'
 import { addressOf, useConsole } from './console-context.ts'
 import { ContentLine } from './content-view.ts'
 import { useElapsed } from './data.ts'
 import { endFirstSteps } from './first-steps.ts'
-import { Failure, Icon } from './parts.ts'
+import { Caution, Failure, Icon } from './parts.ts'
 import { useRefusal } from './permissions.ts'
 import { unresponsiveBrokers } from './problem-text.ts'
 import { RecordBar } from './record-bar.ts'
@@ -121,8 +120,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
   const mistake = mistakeIn(query)
   const status = (): JSX.Element => {
     if (isTyping) return h(NotSearched, { search: () => show(typed) })
-    if (mistake !== null)
-      return h(Failure, { failure: new HttpError(t.queryMistakes[mistake], { status: 400, code: null }) })
+    if (mistake !== null) return h('div', { role: 'alert' }, h(Caution, {}, t.queryMistakes[mistake]))
     return isLive ? h(LiveStatus, { live }) : h(SearchStatus, { search, isFiltered, resend })
   }
   return h(
