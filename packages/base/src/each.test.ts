@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { forEachAtOnce } from './each.ts'
+import { forEachAtOnce, inParallel } from './each.ts'
 
 const { signal } = new AbortController()
 
@@ -27,4 +27,15 @@ test('stops processing items when the signal aborts', async () => {
   }
   await assert.rejects(forEachAtOnce(Array(100).keys(), act, { signal: aborted.signal }), /Interrupted/)
   assert.deepEqual(done, [0])
+})
+
+test('after a failure, no further item is started', async () => {
+  const started: number[] = []
+  const act = async (item: number): Promise<void> => {
+    started.push(item)
+    if (item === 2) throw new Error('planted')
+  }
+  await assert.rejects(inParallel(Array(50).keys(), act, { atOnceMax: 2 }), /planted/)
+  await inParallel(Array(100).keys(), async () => {}, { atOnceMax: 1 })
+  assert.deepEqual(started, [0, 1, 2, 3])
 })

@@ -302,3 +302,17 @@ test('a stall of the process does not use up the time for connecting', async () 
   time.stall(60_000)
   assert.equal((await time.until(opening)).address, 'broker:9092')
 })
+
+test('a broker that closes the connection on a large request is not suspected of requiring SASL', async () => {
+  const { time, broker, opened } = await openFixture()
+  broker.on(Metadata, () => 'hang-up')
+  const failureWith = async (nameCount: number) => {
+    const topics = Array.from({ length: nameCount }, (_, i) => ({ name: `topic-${i}` }))
+    return String(await settled(time, (await opened()).request(Metadata, { topics }).catch(String)))
+  }
+  assert.match(await failureWith(1), /closed the connection on the first request; .* SASL/)
+  assert.match(
+    await failureWith(5000),
+    /closed the connection during a Metadata request of \d+ bytes; .*request.max.bytes$/,
+  )
+})

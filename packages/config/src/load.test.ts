@@ -262,6 +262,11 @@ for (const [settings, messages] of REJECTED) {
   })
 }
 
+test('the limits of a topic are valid for an internal topic', () => {
+  const limits = { 'offsets.topic.segment.bytes': '1048576', 'offsets.topic.num.partitions': '10000' }
+  assert.equal(problems(set({ ...limits, 'offset.metadata.max.bytes': '0' })), '')
+})
+
 test('rejects an empty console token, because it would grant access to everyone', () => {
   assert.match(problems(file('console.token=')), /console\.token.*a non-empty string/)
   assert.match(problems(set({ 'console.token': '' })), /console\.token.*a non-empty string/)

@@ -9,6 +9,7 @@ import {
   listAcls,
   setUserCredential,
 } from '@ottla/client/admin'
+import { setError } from '@ottla/client/testing/intercepts.ts'
 import { aclOf, onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
@@ -164,5 +165,25 @@ test(
     ] as const)
       await commandLine(fixture)(`apply /file --prune ${options}`, { code, file })
     assert.deepEqual([await fixture.topics(), await fixture.users()], ['a', 'ann:256 ann:512'])
+  }),
+)
+
+test(
+  'ACLs are created in one request for each permission, and a partial failure counts those that were created',
+  onTwoBrokers(async (fixture) => {
+    const requests: string[] = []
+    fixture.faults.on(CreateAcls, async ({ creations }, send) => {
+      requests.push(creations.map(({ resourceName }) => resourceName).join(''))
+      const response = await send()
+      if (creations.length === 3) setError(response.results[1], 'POLICY_VIOLATION')
+      return response
+    })
+    const file =
+      'acls: [{ principal: User:a, allow: read, topic: [a, b, c] }, { principal: User:a, deny: read, topic: [d, e, d] }]'
+    assert.match(
+      await commandLine(fixture)('apply /file --execute', { code: 1, file }),
+      /Stopped after 4 of 5.*POLICY_VIOLATION/s,
+    )
+    assert.deepEqual(requests, ['de', 'abc'])
   }),
 )
