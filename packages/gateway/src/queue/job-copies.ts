@@ -39,7 +39,9 @@ export class JobCopies {
     const found = await client.metadata.find(queue, { timeoutMs: 0, autoCreate: false })
     if (found.topicId !== topicId) throw new ProtocolError('UNKNOWN_TOPIC_ID')
     const assignments = [{ topic: queue, partition, from: offset, until: offset + 1 }]
-    await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_uncommitted' })
+    // A broker returns at least one batch. A larger fetch would read the whole backlog for each job.
+    const oneBatch = { partitionBytesMax: 1, isolation: 'read_uncommitted' } as const
+    await using reader = await AssignedConsumer.open(client, { assignments, ...oneBatch })
     const [record] = await Array.fromAsync(reader.records())
     if (record === undefined) throw new ProtocolError('INVALID_RECORD_STATE')
     const attempts = attemptOf({ headers: record.headers, deliveryCount }) - 1
