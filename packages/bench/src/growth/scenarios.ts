@@ -14,14 +14,14 @@ const LINES_PER_POST = 5000
 const JOBS_PER_TAKE = 100
 
 export const SCENARIOS: readonly Scenario[] = [
-  { title: 'ACLs', size: 1700, run: acls },
+  { title: 'ACLs', size: 1300, run: acls },
   { title: 'topics', size: 170, run: topics },
   { title: 'groups and their events', size: 370, run: groups },
   { title: 'records', size: 23_000, run: records },
   { title: 'downloads', size: 23_000, run: downloads },
-  { title: 'postponed jobs', size: 1100, run: jobs },
-  { title: 'backups and restores', size: 70, run: (trial) => backups(trial, trial.path()) },
-  { title: 'backups in a bucket', size: 70, run: bucketBackups },
+  { title: 'postponed jobs', size: 730, run: jobs },
+  { title: 'backups and restores', size: 37, run: (trial) => backups(trial, trial.path()) },
+  { title: 'backups in a bucket', size: 37, run: bucketBackups },
 ]
 
 async function acls(trial: Trial): Promise<void> {

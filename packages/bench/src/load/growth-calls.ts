@@ -48,7 +48,8 @@ const CALLS = {
     await admin.createTopics([{ name: first }])
     return await inChunks(names, rewind)
   },
-  'alterGroupOffsets, with many events for one group': () => Array.fromAsync(names, () => rewind(first)),
+  'alterGroupOffsets, with many events for one group': () =>
+    Array.fromAsync(names, (_, i) => commit(first, { topic: first, offset: names.length - i })),
   describeGroups: () => admin.describeGroups(names),
   deleteGroups: () => admin.deleteGroups(names),
   sendBatch: async () => {
