@@ -30,11 +30,12 @@ test('a large file of settings is not read', () => {
   assert.equal(
     String(
       readSmallFile(
-        diskWith(SMALL_FILE_BYTES_MAX, () => Buffer.from('x')),
+        diskWith(4 * 1024 * 1024, () => Buffer.from('x')),
         'file',
       ),
     ),
     'x',
   )
+  assert.throws(() => readSmallFile({ stat: () => null, readFile: () => assert.fail('missing') }, 'file'), /missing/)
   assert.throws(() => readSmallFile(diskWith(SMALL_FILE_BYTES_MAX + 1, assert.fail), 'file'), TOO_LARGE)
 })

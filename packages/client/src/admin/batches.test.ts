@@ -22,6 +22,7 @@ test('a request is filled up to its weight, and a heavier item goes alone', asyn
   const batches = await inBatches([9, 1, 3, 1, 2, 2, 9], { weightMax: 4, weightOf: (item) => item, send })
   assert.deepEqual(batches, ['9', '1+3', '1+2', '2', '9'])
   assert.deepEqual(await inBatches([], { send }), [])
+  assert.deepEqual(await outcomesInBatches([], { send, failed, signal: undefined }), [])
 })
 
 for (const [error, outcome, last] of [
@@ -33,6 +34,13 @@ for (const [error, outcome, last] of [
 ] as const) {
   test(`every item has an outcome if a later request fails with ${outcome}`, async () => {
     assert.deepEqual(await changePairs([3], error), ['1', '2', `3 ${outcome}`, `4 ${outcome}`, last])
+    const send = async (item: number) => (item === 1 ? null : Promise.reject(error))
+    const causes = await outcomesOfEach<number, unknown>([1, 2, 3], {
+      send,
+      failed: (_, one) => one.cause ?? one,
+      signal: undefined,
+    })
+    assert.deepEqual(causes, [null, error, error])
   })
 }
 

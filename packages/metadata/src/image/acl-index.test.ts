@@ -17,7 +17,6 @@ const ACL: Acl = {
   operation: 'read',
   permission: 'allow',
 }
-const ANY: AclFilter = { ...ACL, patternType: 'any', resourceName: null, principal: null, host: null }
 
 function changed(image: MetadataImage, changes: readonly (readonly [Acl, boolean])[]): MetadataImage {
   const revision = image.revision + 1
@@ -25,7 +24,10 @@ function changed(image: MetadataImage, changes: readonly (readonly [Acl, boolean
   return applyRevision(image, revision, documents)
 }
 
-function isWanted({ patternType, resourceName: name, principal, host }: AclFilter, acl: Acl): boolean {
+function isWanted(filter: AclFilter, acl: Acl): boolean {
+  const { patternType, resourceName: name, principal, host } = filter
+  for (const field of ['resourceType', 'operation', 'permission'] as const)
+    if (!['any', acl[field]].includes(filter[field])) return false
   const covers = acl.patternType === 'literal' ? acl.resourceName === '*' : name?.startsWith(acl.resourceName)
   const hasName = name === null || name === acl.resourceName || (patternType === 'match' && covers === true)
   const hasType = ['any', 'match', acl.patternType].includes(patternType)
@@ -36,7 +38,9 @@ test('a filter finds exactly its ACLs, in every image of a random history', () =
   const random = seededRandom('acl index')
   const pick = <const T>(values: readonly T[]): T => values[random.below(values.length)]!
   const randomAcl = (): Acl => ({
-    ...ACL,
+    resourceType: pick(['topic', 'group']),
+    operation: pick(['read', 'all']),
+    permission: pick(['allow', 'deny']),
     patternType: pick(['literal', 'prefixed']),
     resourceName: pick(['a', 'ab', 'abc', 'b', '*', '*a', LONG]),
     principal: pick(['User:ann', 'User:bob', 'User:*']),
@@ -48,10 +52,12 @@ test('a filter finds exactly its ACLs, in every image of a random history', () =
     images.push(changed(images.at(-1)!, changes))
   }
   for (const image of images) {
-    for (let round = 0; round < 10; round++) {
+    for (let round = 0; round < 20; round++) {
       const { resourceName, principal, host } = randomAcl()
       const filter: AclFilter = {
-        ...ANY,
+        resourceType: pick(['any', 'topic']),
+        operation: pick(['any', 'read']),
+        permission: pick(['any', 'deny']),
         patternType: pick(['any', 'match', 'literal', 'prefixed']),
         resourceName: pick([null, resourceName, `${resourceName}c`]),
         principal: pick([null, principal]),
