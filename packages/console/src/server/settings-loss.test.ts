@@ -67,6 +67,12 @@ test('a preview of settings counts what they would delete, and nothing if they r
     await plan('topics/own', { 'retention.bytes': '10' }),
   ]
   assert.deepEqual([all.records, all.topics, all.bytes - most.bytes], [0, ['own'], 20])
+  await createTopics(client, [{ name: 'ahead', partitions: 1 }])
+  await producer.sendBatch(
+    'ahead',
+    [0.5, -3].map((ahead) => ({ value: 'v', timestampMs: nowMs + ahead * HOUR_MS })),
+  )
+  assert.equal((await plan('topics/ahead', { 'retention.ms': hours(2) })).records, 2)
   assert.equal((await console.request('/api/v1/topics/none/settings/plan', { body: {} })).status, 404)
   assert.deepEqual(await console.get('/topic-defaults'), { partitions: 1, replicationFactor: 1 })
   assert.deepEqual(await console.get('/topic-defaults?name=own'), { partitions: null, replicationFactor: null })

@@ -96,14 +96,17 @@ async function lossOf(
   const stats = [...(await partitionStats(access, topic))]
   if (stats.length < topic.partitions.length)
     throw new HttpError(503, `A partition of "${topic.name}" is unavailable`, { code: 'LEADER_NOT_AVAILABLE' })
-  const at = { timestampMs: Math.max(0, client.ports.clock.wallMs() - (ageMsMax ?? 0)) }
+  const nowMs = client.ports.clock.wallMs()
+  const at = { timestampMs: Math.max(0, nowMs - (ageMsMax ?? 0)) }
   const queries = stats.map(([partition]) => ({ topic: topic.name, partition, at }))
   const retained = ageMsMax === null ? null : await listOffsets(client, queries)
   for (const [i, [, { start, end, bytes }]] of stats.entries()) {
-    const first = retained?.[i]?.offset ?? start
+    const { offset = start, timestampMs = 0 } = retained?.[i] ?? {}
+    // A timestamp in the future hides the age of the records after it, and does not keep the broker from deleting them.
+    const first = offset < 0 || timestampMs > nowMs ? end : Math.min(end, Math.max(start, offset))
     // The size of a tiered partition lacks what is only in the object store.
     const isUnsized = bytesMax !== null && (bytes === null || isTiered)
-    loss.records += (mayDeleteAny || isUnsized || first < 0 ? end : Math.min(end, Math.max(start, first))) - start
+    loss.records += (mayDeleteAny || isUnsized ? end : first) - start
     if (bytesMax !== null && !isUnsized) loss.bytes += Math.max(0, bytes! - bytesMax)
   }
   return loss

@@ -52,6 +52,7 @@ const PHRASES: Readonly<Record<string, string>> = {
   Fetch: 'read',
   ShareFetch: 'read',
   'POST /groups/{name}/jobs/retry': 'retry the dead jobs of',
+  'PATCH /groups/{name}/jobs': 'change the pause of',
   Produce: 'write to',
 }
 /** The registry's operations are routes, so its changes are distinguished by their activity and type. */

@@ -26,6 +26,7 @@ for (const [method, path, changes, activity, resource] of [
   ['POST', RECORDS, undefined, 'write', TOPIC],
   ['POST', `${RECORDS}/resend`, undefined, 'read', TOPIC],
   ['POST', '/groups/{name}/jobs/retry', undefined, 'update', { type: 'group', name: 'a' }],
+  ['PATCH', '/groups/{name}/jobs', undefined, 'update', { type: 'group', name: 'a' }],
 ] as const) {
   test(`${method} ${path} is audited before it returns`, async () => {
     const { result, events } = call({ method, path, changes, handle: async () => 'value' })

@@ -11,7 +11,7 @@ import type { ApiCall, ApiContext, Route } from './route.ts'
 const RECORDS = '/topics/{name}/records'
 /** It reads the topic in its path, and writes others. */
 export const RESEND = `${RECORDS}/resend`
-const RETRY_JOBS = '/groups/{name}/jobs/retry'
+const JOBS = '/groups/{name}/jobs'
 /** A live view is recorded again after this time. */
 const STREAM_INTERVAL_MS = 60_000
 
@@ -51,7 +51,8 @@ export async function auditResend(
 
 function accessOf({ method, path, changes }: Route, { part }: ApiCall): Access | null {
   const operation = `${method} ${path}`
-  if (path === RETRY_JOBS) return { operation, activity: 'update', resource: { type: 'group', name: part('name') } }
+  if (path.startsWith(JOBS) && method !== 'GET')
+    return { operation, activity: 'update', resource: { type: 'group', name: part('name') } }
   if (!path.startsWith(RECORDS)) return null
   const activity = method === 'GET' || changes === false || path === RESEND ? 'read' : 'write'
   return { operation, activity, resource: { type: 'topic', name: part('name') } }
