@@ -20,8 +20,8 @@ function withOldLink({ faults }: TwoBrokers): string[] {
   faults.on(DescribeConfigs, async ({ resources: [first] }, send) =>
     first?.resourceName === 'old' ? { results: [{ ...first, errorCode: 0, configs: STORED }] } : await send(),
   )
-  faults.on(IncrementalAlterConfigs, async ({ resources }) => {
-    for (const { resourceName, configs } of resources)
+  faults.on(IncrementalAlterConfigs, async ({ resources, validateOnly }) => {
+    for (const { resourceName, configs } of validateOnly ? [] : resources)
       changes.push(resourceName, ...configs.map(({ name, value }) => `${name}=${value}`))
     return { responses: resources.map((one) => ({ ...one, errorCode: 0 })) }
   })
@@ -47,6 +47,7 @@ test(
       ['alter old --topics b', 0, /Changed/, 'old topics=b'],
       ['alter old --from-config /file', 0, /Changed/, 'old security.protocol=PLAINTEXT sasl.jaas.config=null'],
       ['delete typo', 2, /does not exist/, ''],
+      ['delete old --dry-run', 0, /Would delete link old\.\nNothing was deleted/, ''],
       [
         'delete old',
         0,

@@ -8,6 +8,7 @@ const CASES: [line: string, code: number, changes: string, failure?: SchemaRegis
   ['delete a', 0, 'DELETE /subjects/a?permanent=false'],
   ['delete a 2 --permanent', 0, 'DELETE /subjects/a/versions/2?permanent=true'],
   ['delete a 0', 2, ''],
+  ['delete a 2 --dry-run', 0, ''],
   ['delete a ', 2, ''],
   ['delete a latest', 3, 'DELETE /subjects/a/versions/latest?permanent=false', new SchemaRegistryError('', 'failing')],
   ['delete a', 4, 'DELETE /subjects/a?permanent=false', new SchemaRegistryError('', 'unknown')],
@@ -25,7 +26,7 @@ for (const [line, code, expected, failure] of CASES) {
   test(`"schema ${line}" exits with ${code} after ${expected || 'no change'}`, async (t) => {
     const changes: string[] = []
     const request = async ({ method, path, body }: Parameters<RegistryConnection['requestJson']>[0]) => {
-      if (method === undefined) return {}
+      if (method === undefined) return path.includes('referencedby') ? [] : {}
       changes.push([method, path, JSON.stringify(body)].join(' ').trim())
       if (failure !== undefined && changes.length === 1) throw failure
       return {}
