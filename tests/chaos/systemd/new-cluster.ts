@@ -99,7 +99,7 @@ async function backUp(site: Site): Promise<Values> {
       await site.untilInSync()
       last = load.acknowledged
       await machine.run('systemctl stop ottla')
-      assert.match(await machine.run(block('backup', 'diff -r')), /^[1-9]\d* segments.* 0 damaged/m)
+      assert.match(await machine.run(block('disk-copies', 'diff -r')), /^[1-9]\d* segments.* 0 damaged/m)
       await machine.run('systemctl start ottla')
     }
   })
@@ -116,7 +116,7 @@ async function restore(site: Site, promised: Values): Promise<string> {
     )
   await site.onAll((machine) => machine.run('systemctl stop ottla'))
   await site.onAll(async (machine) => {
-    await machine.run(block('backup', 'ottla.old'))
+    await machine.run(block('disk-copies', 'ottla.old'))
     await site.configure(machine, `metadata.store=${storeUrl}`)
     await machine.run('systemctl start ottla')
   })
