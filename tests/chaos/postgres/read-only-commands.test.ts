@@ -23,7 +23,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 
 const [EXIT_USAGE, EXIT_UNREACHABLE] = [2, 3]
 
-/** The commands that have no form that only looks. */
+/** The commands that have no form that only looks, or that serve until they are stopped, or need an installed host. */
 const ALWAYS_WRITE = [
   ...['serve', 'registry serve', 'topic create', 'topic add-partitions', 'schema register'],
   ...[
@@ -39,13 +39,14 @@ const ALWAYS_WRITE = [
     'link alter',
     'link promote',
     'backup serve',
+    'backup monitor',
     'bucket claim',
     'table sync',
     'acl add',
     'quota set',
     'telemetry set',
   ],
-  ...['user set', 'setup create', 'start'],
+  ...['user set', 'setup create', 'setup update', 'setup rotate', 'setup export', 'setup recover', 'start'],
 ]
 
 /**

@@ -67,11 +67,14 @@ test(
   onTwoBrokers(async (cluster) => {
     await createTopics(cluster.client, [{ name: 't', assignments: [[1]] }])
     const preview = () => commandLine(cluster)('topic delete t --dry-run')
-    const clients = Array.from({ length: 22 }, (_, i) => ({ clientId: `c${10 + i}`, lastAgeMs: 1000 * (30 - i) }))
+    const clients = Array.from({ length: 22 }, (_, i) => ({
+      clientId: `job_${String.fromCharCode(97 + i)}`,
+      lastAgeMs: 1000 * (30 - i),
+    }))
     answer(cluster, clients)
     const text = await preview()
     const latest = clients.slice(2).map(({ clientId }) => clientId)
-    assert.deepEqual(text.match(/\bc\d\d\b/g), latest.reverse())
+    assert.deepEqual(text.match(/job_\w/g), latest.reverse())
     assert.match(text, /ago\nottla client list --topic t shows 2 more.\nThis list/)
     answer(cluster, clients.slice(2))
     assert.match(await preview(), /ago\nThis list/)
