@@ -134,7 +134,7 @@ test('a missing or old backup fails --max-age, and the monitor keeps its time th
   for (const where of [{}, { destination: `file://${fixture.directory.path}` }]) {
     const after = (hours: number) => ottla('list --max-age 26h', { ...where, aheadMs: hours * 3_600_000 })
     assert.deepEqual([(await after(25.9)).code, (await after(26.1)).code], [0, 1])
-    assert.match((await after(48)).err, /is 48\.0 hours old, which exceeds --max-age/)
+    assert.match((await after(48)).err, /is 2 days old, which exceeds --max-age/)
   }
   for (const destination of ['s4://bucket/prod', 's3:/bucket'])
     assert.match((await ottla('create', { destination })).err, /Invalid destination: expected/)

@@ -23,7 +23,7 @@ import { withConsoleBroker } from '@ottla/server/console-broker'
 import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
-import { bytesText, countOf, json, Progress, table } from '../output/output.ts'
+import { bytesText, countOf, json, Progress, spanText, table } from '../output/output.ts'
 
 interface Choice {
   readonly topic?: readonly string[]
@@ -104,9 +104,7 @@ async function ageProblems(destination: Destination, nowMs: number, ageMsMax: nu
   if (newest === null) return [`${destination.path} has no complete backup up to the present time`]
   const ageMs = nowMs - newest.timeMs
   if (ageMs <= ageMsMax) return []
-  return [
-    `The newest complete backup, ${newest.id}, is ${(ageMs / 3_600_000).toFixed(1)} hours old, which exceeds --max-age`,
-  ]
+  return [`The newest complete backup, ${newest.id}, is ${spanText(ageMs)} old, which exceeds --max-age`]
 }
 
 export async function verify(context: CommandContext, path: string, options: Choice): Promise<void> {
