@@ -150,7 +150,11 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
           rowKey: positionName,
           href: hrefOf,
           linkLabel: ({ timestampMs, partition, offset, key }) =>
-            [format.time(timestampMs), t.partitionAndOffset(partition, format.count(offset)), key.text]
+            [
+              format.time(timestampMs) + zoneOfRow(timestampMs, { format, zone }),
+              t.partitionAndOffset(partition, format.count(offset)),
+              key.text,
+            ]
               .filter(Boolean)
               .join(' · '),
           selected: open === null ? null : positionName(open),
@@ -229,6 +233,11 @@ interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'forma
   readonly setFields: (fields: readonly string[]) => void
 }
 
+/** Returns what follows a row's time if the column's title cannot name the offset. */
+function zoneOfRow(timestampMs: number, { format, zone }: Pick<ColumnContext, 'format' | 'zone'>): string {
+  return zone === null && timestampMs >= 0 ? ` ${format.zone(timestampMs)}` : ''
+}
+
 function columnsOf({ t, format, zone, isSplit, fields, setFields }: ColumnContext): Column<RecordRow>[] {
   const time = ({ timestampMs }: RecordRow): JSX.Element => {
     const text = format.time(timestampMs)
@@ -237,7 +246,7 @@ function columnsOf({ t, format, zone, isSplit, fields, setFields }: ColumnContex
       null,
       h('span', { class: 'date' }, h('span', { class: 'year' }, text.slice(0, 5)), text.slice(5, 11)),
       text.slice(11),
-      zone === null && timestampMs >= 0 ? h('span', { class: 'dim' }, ` ${format.zone(timestampMs)}`) : null,
+      h('span', { class: 'dim' }, zoneOfRow(timestampMs, { format, zone })),
     )
   }
   const value: Column<RecordRow> = {
