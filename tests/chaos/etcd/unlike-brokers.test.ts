@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
-import { waitUntil } from '../../support/wait-until.ts'
+import { outlast, waitUntil } from '../../support/wait-until.ts'
 
 const JAAS = 'listener.name.peers.plain.sasl.jaas.config'
 const settings = [
@@ -43,3 +43,17 @@ test(
     assert.match(messagesOf('settings-differ'), /differ from those of broker \d: audit\.access\.topics\./)
   },
 )
+
+test('a rollout of the audit is no problem on either broker', await needs('etcd-server'), async () => {
+  let args: string[] = []
+  await using cluster = await BrokerCluster.start({ brokers: 2, args: () => args })
+  await cluster.broker(2).stop()
+  args = ['--set', 'audit.enable=true']
+  await cluster.restart(2)
+  await outlast(11_000)
+  for (const id of cluster.ids) {
+    const log = cluster.broker(id).logLines.join('\n')
+    assert.match(log, /security\.settings-differ/)
+    assert.doesNotMatch(log, /security\.difference-lasts/)
+  }
+})

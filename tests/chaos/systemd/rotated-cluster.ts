@@ -145,7 +145,8 @@ async function assertRefused(site: Site): Promise<void> {
         return `kcat -L -m 3 -b ${host}:9093 -X security.protocol=SASL_SSL -X ssl.ca.location=prod/ca.pem ${sasl}`
       }),
       ...(site.options.store === 'etcd' ? [2379, 2380] : []).map(
-        (port) => `ssh kafka1 curl -fsS --cacert /etc/ottla/ca.pem --cert identity.pem https://${host}:${port}/version`,
+        (port) =>
+          `ssh kafka1 curl -fsS --http1.1 --cacert /etc/ottla/ca.pem --cert identity.pem https://${host}:${port}/version`,
       ),
     ])
     const password = cluster.postgres?.files['password-file'].trim()
