@@ -197,7 +197,8 @@ export async function assemble(
     lines: () => handling.lines,
   })
   const { clock, timers, logger } = ports
-  const current = new CurrentImage({ ...ports, config: storage.config })
+  const incarnation = randomUuid(ports.random)
+  const current = new CurrentImage({ ...ports, config: storage.config, incarnation })
   const config = () => current.config
   const image = () => current.image
   const { nodeId: brokerId } = storage.config
@@ -211,7 +212,7 @@ export async function assemble(
     storage,
     current,
     brokerId,
-    incarnation: randomUuid(ports.random),
+    incarnation,
     config,
     image,
   }

@@ -19,6 +19,8 @@ export interface CurrentImageOptions {
   readonly config: BrokerConfig
   /** The feature levels that this process supports. */
   readonly features: readonly SupportedFeature[]
+  /** The id of this process in the metadata. */
+  readonly incarnation: string
   readonly clock: Clock
   readonly logger: Logger
 }

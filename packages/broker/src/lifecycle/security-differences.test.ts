@@ -26,11 +26,11 @@ function imageOf(published: readonly Published[], options: { fenced?: number[] }
   return { ...image, supports: new Map(supports) }
 }
 
-function fixture() {
+function fixture(incarnation = 'first') {
   const clock = new FakeTime({ isAlone: true })
   const health = new TaskHealth(clock)
   const logger = new MemoryLogger()
-  const differences = new SecurityDifferences({ brokerId: 1, clock, logger: health.observing(logger) })
+  const differences = new SecurityDifferences({ brokerId: 1, incarnation, clock, logger: health.observing(logger) })
   const problemAfter = (ms: number, ...images: MetadataImage[]) => {
     for (const image of images) differences.publish(image)
     clock.advance(ms)
@@ -85,8 +85,14 @@ test('a rollout is no problem for as long as it continues, and is one when it ha
   assert.equal(problemAfter(0, imageOf([A, restarted(B), restarted(B)], { fenced: [2, 3] })), null)
 })
 
-test('a broker that restarts without a change hides no problem, except from itself', () => {
+test('a broker that restarts without a change hides no problem', () => {
   const { problemAfter } = fixture()
   assert.equal(problemAfter(0, imageOf([A, B]), imageOf([A, restarted(B)])), 'broker 2: super.users')
-  assert.equal(problemAfter(0, imageOf([restarted(A), restarted(B)])), null)
+})
+
+test('a broker that restarts ignores the settings of its earlier process, and takes its restart for a rollout', () => {
+  const { problemAfter, logger } = fixture('second')
+  assert.deepEqual([problemAfter(0, imageOf([A, B])), logger.lines], [null, []])
+  assert.equal(problemAfter(PAUSE_MS - 1, imageOf([restarted(A), B])), null)
+  assert.equal(problemAfter(1), 'broker 2: super.users')
 })

@@ -26,6 +26,8 @@ interface Difference {
 
 export interface SecurityDifferencesOptions {
   readonly brokerId: number
+  /** Until this process has registered, the image has the settings of an earlier one. */
+  readonly incarnation: string
   readonly clock: Clock
   readonly logger: Pick<Logger, 'info' | 'warn'>
 }
@@ -44,12 +46,11 @@ export class SecurityDifferences {
 
   /** Both brokers log a difference once, and again when the settings of either broker change. */
   publish(image: MetadataImage): void {
-    const { brokerId, clock, logger } = this.#options
+    const { clock, logger } = this.#options
     const before = this.#image
     this.#image = image
     if (image.supports === before?.supports && image.brokers === before.brokers) return
     if (before !== null && this.#continuesRollout(before, image)) this.#rolloutMs = clock.monotonicMs()
-    if (!image.brokers.has(brokerId)) return
     const changed = this.#compare(image)
       .map(({ id, differences }) => ({ id, settings: differences.map(textOf).join('; ') }))
       .filter(({ id, settings }) => settings !== (this.#logged.get(id) ?? ''))
@@ -95,7 +96,8 @@ export class SecurityDifferences {
   }
 
   #compare(image: MetadataImage): { readonly id: number; readonly differences: readonly Difference[] }[] {
-    const { brokerId } = this.#options
+    const { brokerId, incarnation } = this.#options
+    if (image.supports.get(brokerId)?.incarnation !== incarnation) return []
     return aliveBrokers(image)
       .filter(({ id }) => id !== brokerId)
       .map(({ id }) => ({ id, differences: differencesOf(image.supports.get(brokerId), image.supports.get(id)) }))
