@@ -54,8 +54,8 @@ test('a difference is logged when it appears or changes, but not when that broke
   assert.deepEqual(loggedAfter(unequal, imageOf([A, A]), unequal), Array(2).fill({ brokers: '2', settings }))
 })
 
-const SSL = { 'listener X': 'SSL' }
-const RULES = { ...SSL, 'listener X ssl.principal.mapping.rules': 'RULE:a' }
+const SSL = { 'listener SSL': 'SSL' }
+const RULES = { ...SSL, 'listener SSL ssl.principal.mapping.rules': 'RULE:a' }
 // biome-ignore format: a table
 const CASES: [name: string, published: Published[], problem: string | null][] = [
   ['equal settings', [A, A], null],
@@ -64,8 +64,8 @@ const CASES: [name: string, published: Published[], problem: string | null][] = 
   ['a release that does not publish which reads it audits', [reads('salaries'), having({})], null],
   ['a further listener', [having({}), having(RULES)], null],
   ['a listener that the other broker lacks', [having(RULES), having({})], null],
-  ['a listener with another protocol', [having(SSL), having({ 'listener X': 'SASL_SSL' })], null],
-  ['a listener with other principals', [having(SSL), having(RULES)], 'broker 2: ssl.principal.mapping.rules of listener X'],
+  ['a listener with another protocol', [having(SSL), having({ 'listener SSL': 'SASL_SSL' })], null],
+  ['a listener with other principals', [having(SSL), having(RULES)], 'broker 2: ssl.principal.mapping.rules of listener SSL'],
 ]
 
 for (const [name, published, problem] of CASES) {
@@ -95,4 +95,25 @@ test('a broker that restarts ignores the settings of its earlier process, and ta
   assert.deepEqual([problemAfter(0, imageOf([A, B])), logger.lines], [null, []])
   assert.equal(problemAfter(PAUSE_MS - 1, imageOf([restarted(A), B])), null)
   assert.equal(problemAfter(1), 'broker 2: super.users')
+})
+
+test('the log shortens long values, names missing ones, and ends a problem at a lower level', () => {
+  const [full, long] = ['a'.repeat(100), 'b'.repeat(101)]
+  const settings = `x: ${full} on this broker, ${long.slice(1)}… on the other broker; y: 1 on this broker, nothing on the other broker`
+  assert.deepEqual(loggedAfter(imageOf([having({ x: full, y: '1' }), having({ x: long })])), [
+    { brokers: '2', settings },
+  ])
+  assert.deepEqual(loggedAfter(imageOf([having({}), reads('salaries')]), imageOf([])), [])
+  const { problemAfter, logger } = fixture()
+  problemAfter(0, imageOf([A, B]))
+  problemAfter(0, imageOf([A, A]))
+  assert.deepEqual(
+    logger.lines.map(({ level }) => level),
+    ['warn', 'warn', 'info'],
+  )
+})
+
+test('a difference is logged when the other broker is unfenced', () => {
+  const fenced = imageOf([A, B], { fenced: [2] })
+  assert.equal(loggedAfter(fenced, { ...imageOf([A, B]), supports: fenced.supports }).length, 1)
 })
