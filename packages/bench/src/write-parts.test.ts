@@ -21,7 +21,7 @@ test('each batch follows the follower whose fsync ended last, and the steps add 
   }
   const second = {
     'a-0': trace({ copied: [5, 5], syncBegan: [null, 6], synced: [null, 8] }),
-    'a-1': trace({ appended: [100], synced: [104], committed: [114] }),
+    'a-1': trace({ appended: [100], synced: [113], committed: [114] }),
   }
   const third = {
     'a-0': trace({ copied: [1, 9], syncBegan: [2, 11], synced: [4, 16] }),
@@ -36,7 +36,7 @@ test('each batch follows the follower whose fsync ended last, and the steps add 
     'until it sees the end of the fsync, ms': 2 + 5 + 5,
     'until the leader commits, ms': 12 + 4 + 2,
     'request, response and client, ms': 0 + 2 + 6,
-    "meanwhile: the leader's write and fsync, ms": 3 + 5 + 4,
+    "meanwhile: the leader's write and fsync, ms": 3 + 5 + 13,
     'fsyncs for a batch': 6,
   })
 })
