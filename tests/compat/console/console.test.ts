@@ -531,7 +531,7 @@ describe('the console', available, () => {
     })
     await open(page, '/brokers')
     await page.getByRole('row', { name: /kafka2 Host is down 2 brokers/ }).waitFor()
-    await page.getByRole('row', { name: /Broker 11 Running \S+ 25%/ }).waitFor()
+    await page.getByRole('row', { name: /Broker 11 Running \S+ ?:\d+ 25%/ }).waitFor()
     await page.getByRole('row', { name: /Broker 12 Running .*Near its limit.*93%/ }).waitFor()
     assert.deepEqual(await page.locator('tbody td:first-child').allTextContents(), [
       ...['kafka2', 'Broker 7', 'Broker 8'],

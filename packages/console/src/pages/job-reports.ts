@@ -68,7 +68,7 @@ export function DeadJobs({ topic, letters, count, refusal, retry }: DeadJobsProp
     { id: 'job', title: t.job, width: '10rem', phone: 'name', cell: jobName },
     { id: 'error', title: t.jobError, phone: 'fact', cell: (row) => headerOf(row, `${DEAD}message`) ?? '–' },
     { id: 'value', title: t.value, kind: 'code', cell: (row) => row.value.text.slice(0, RECORDS_MAX) },
-    { id: 'time', title: t.time, width: '13rem', cell: (row) => format.stamp(row.timestampMs) },
+    { id: 'time', title: t.time, width: '14rem', cell: (row) => format.stamp(row.timestampMs) },
     actionsColumn<RecordRow>(t, '5.5rem', (row) =>
       h(ChangeButton, { title: t.retryJob, label: label(row), refusal, quiet: true, onClick: () => retry(row) }),
     ),
