@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { loadConfig } from '@ottla/config'
 import { revisionOf } from './host-file.ts'
 import type { Update } from './operator-directory.ts'
-import { serverProperties, settingsIn } from './system-files.ts'
+import { BROKER_SETTINGS, serverProperties, settingsIn } from './system-files.ts'
 import { COMPANY, identityOf } from './testing/company.ts'
 import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
 import { asOfFirstRelease } from './testing/first-release.ts'
@@ -101,7 +101,10 @@ test('an import takes the edits, leaves what is of one host there, and does not 
   await site.prod.update(set('num.partitions', '2'))
   const secret = 'gateway.jwt.secret=0123456789abcdef0123456789abcdef'
   const notes = await notesOf(site, file(`${first}broker.rack=b\nlog.dirs=/a\n${secret}\nnum.io.threads=8\n`))
-  assert.match(notes, /^log.dirs was not imported.*\nfile lacks balancer.enable, .*$/)
+  assert.match(
+    notes,
+    /^num.partitions was not imported.*--set\nlog.dirs was not imported.*\nfile lacks balancer.enable, .*$/,
+  )
   assert.deepEqual(
     ['num.partitions', 'broker.rack', 'num.io.threads'].map((name) => valuesOf(site, name)),
     ['2 2 2', '- b -', '8 8 8'],
@@ -111,6 +114,20 @@ test('an import takes the edits, leaves what is of one host there, and does not 
   assert.deepEqual([valuesOf(site, 'audit.enable'), valuesOf(site, 'brokers.per.host')], ['true true true', '- 3 -'])
   await site.prod.update({ unset: ['gateway.jwt.secret'] })
   assert.doesNotMatch(site.operator.read('/prod/kafka1.host')!, /0123456789abcdef/)
+})
+
+test('an import from a host that is some revisions behind takes only its hand edits', async () => {
+  const site = await siteWith(NAMES, set('super.users', 'User:admin;User:left'))
+  await site.prod.update({ ...set('log.retention.hours', '3'), host: 'kafka2' })
+  await site.install('kafka2')
+  await site.prod.update({ unset: ['super.users'], ...outside('a', 'b', 'c') })
+  await site.prod.update({ ...set('log.retention.hours', '5'), host: 'kafka2' })
+  const notes = await notesOf(site, file(`${site.host('kafka2').read(BROKER_SETTINGS)}num.partitions=4\n`))
+  assert.deepEqual(
+    ['super.users', 'log.retention.hours', 'num.partitions'].map((name) => valuesOf(site, name)),
+    ['User:admin User:admin User:admin', '- 5 -', '4 4 4'],
+  )
+  assert.deepEqual(notes.match(/^\S+/gm), ['advertised.listeners', 'listeners', 'super.users', 'log.retention.hours'])
 })
 
 test('further names and outside addresses are in the certificates, and inside clients keep their listener', async () => {
@@ -198,7 +215,7 @@ test('a member of etcd moves to a new address only if it is dead, also after a m
   await site.prod.update({ replaceHost: ['kafka2', 'kafka5'] })
   await site.prod.update({ replaceHost: ['kafka5', 'kafka4'] })
   site.boot('kafka4')
-  await assert.rejects(site.install('kafka4', { job: 'replace' }), /it is alive/)
+  await assert.rejects(site.install('kafka4', { job: 'replace', isForced: true }), /it is alive/)
   site.hosts.delete('kafka2')
   await assert.rejects(site.install('kafka4'), /add --replace/)
   assert.deepEqual((await site.install('kafka4', { job: 'replace' }))!.states, [

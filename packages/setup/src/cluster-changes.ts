@@ -13,6 +13,8 @@ export interface Changes {
   readonly unset?: readonly string[]
   /** A properties file, such as a host's server.properties. Unlike `set`, it may have secrets. */
   readonly imported?: { readonly name: string; readonly text: string }
+  /** The directory's earlier descriptions, whose values a host may still have. */
+  readonly earlier?: readonly Cluster[]
   /** The only host for which `set`, `unset` and `imported` are meant. */
   readonly host?: string
   /** For each host, all its further names, with commas. */
@@ -107,27 +109,37 @@ function isPlainName(name: string): boolean {
   return /^[^\s:=#!\\]+$/.test(name)
 }
 
-/** Takes each setting of the file that differs from the description's. The file's `node.id` says whose file it is. */
+/** Takes each setting of the file that is a hand edit. The file's `node.id` says whose file it is. */
 export function withImport(
   before: Cluster,
   {
     name: fileName,
     text,
     only = null,
+    earlier = [],
     note,
-  }: NonNullable<Changes['imported']> & Partial<Setting> & Pick<Changes, 'note'>,
+  }: NonNullable<Changes['imported']> & Partial<Setting> & Pick<Changes, 'earlier' | 'note'>,
 ): Cluster {
   const found = importedSettings(fileName, text)
   const owner = ownerOf(before, { fileName, id: found.get('node.id')?.trim(), only })
   const file = { cluster: before, host: owner ?? before.hosts[0]! }
   const described = settingsIn(serverProperties(file))
-  const first = before.origin && settingsIn(serverProperties({ ...file, cluster: before.origin }))
+  const given = [...earlier, before.origin ?? before].flatMap((cluster) =>
+    cluster.hosts
+      .filter(({ nodeId }) => nodeId === file.host.nodeId)
+      .map((host) => settingsIn(serverProperties({ cluster, host }))),
+  )
   let cluster = before
   for (const [name, value] of found) {
-    const isSameAs = (settings: Map<string, string> | null) =>
-      settings?.has(name) === true && comparable(name, value) === comparable(name, settings.get(name))
-    // A value of the first day is no hand edit. The host has only not been given the later one yet.
-    if (found.has('node.id') && (isSameAs(described) || isSameAs(first))) continue
+    const isSameAs = (settings: Map<string, string>) =>
+      found.has('node.id') && settings.has(name) && meaningOf(name, value) === meaningOf(name, settings.get(name)!)
+    if (isSameAs(described)) continue
+    // The host has only not been given the later value yet.
+    if (given.some(isSameAs)) {
+      const advice = isFixed(name, file) ? '' : '. To go back to it, use --set'
+      note?.(`${name} was not imported, because that is an earlier value of this directory${advice}`)
+      continue
+    }
     const login = name === BROKER_LOGIN ? loginIn(value) : null
     if (login !== null) {
       const passwords = { ...cluster.passwords, broker: storable(login.password) }
@@ -148,6 +160,11 @@ export function withImport(
     if (!found.has(name) && !Object.hasOwn(ownSettings(file), name))
       note?.(`${fileName} lacks ${name}, which stays set. To remove it, pass: --unset ${name}`)
   return cluster
+}
+
+function meaningOf(name: string, value: string): string {
+  const login = name === BROKER_LOGIN ? loginIn(value) : null
+  return login === null ? comparable(name, value) : JSON.stringify(login)
 }
 
 function importedSettings(name: string, text: string): Map<string, string> {

@@ -113,8 +113,12 @@ export class OperatorDirectory {
     if (postgres !== undefined && before.cluster.postgres === null)
       throw new SetupError('This cluster keeps its metadata in etcd, so --postgres cannot be used')
     const database = postgres === undefined ? {} : { postgres: databaseOf(this.#machine, postgres) }
-    const cluster = withChanges(withHostChanges({ ...before.cluster, ...database }, changes), changes)
-    const hostFiles = await Array.fromAsync(cluster.hosts, (host) =>
+    const earlier = changes.imported === undefined ? [] : this.#earlierDescriptions()
+    const cluster = withChanges(withHostChanges({ ...before.cluster, ...database }, changes), { ...changes, earlier })
+    const hosts = hostsWithFiles({ ...before, certificates }, cluster)
+    for (const { name } of cluster.hosts.filter((host) => !hosts.includes(host)))
+      changes.note?.(`${name} has no file, because this directory cannot issue its certificate`)
+    const hostFiles = await Array.fromAsync(hosts, (host) =>
       this.hostFileOf(host, { ...before, cluster, certificates, kept: before.hostFiles.get(host.name) }),
     )
     for (const { host, listener } of cluster.hasCompanyCa ? hostFiles : []) {
@@ -218,6 +222,14 @@ export class OperatorDirectory {
     return { cluster, host, listener, etcd: cluster.postgres === null ? issued(kept?.etcd) : null }
   }
 
+  #earlierDescriptions(): Cluster[] {
+    return this.#machine.list(join(this.#path, 'replaced')).flatMap((number) => {
+      const name = join('replaced', number, DESCRIPTION)
+      const text = Number.isInteger(Number(number)) ? this.read(name) : null
+      return text === null ? [] : [parseCluster(text, join(this.#path, name))]
+    })
+  }
+
   #openToIssue({ certificates }: ClusterOptions): Contents {
     const contents = this.open()
     if (contents.cluster.hasCompanyCa === (certificates !== undefined)) return contents
@@ -258,6 +270,15 @@ export class OperatorDirectory {
   #write(name: string, text: string): void {
     this.#machine.write(join(this.#path, name), text, { mode: name.endsWith('.pem') ? 0o644 : 0o600 })
   }
+}
+
+/** A recovered directory has no key, so a host that was not exported gets its file only from the rotation. */
+function hostsWithFiles({ cluster, authority, certificates, hostFiles }: Contents, next: Cluster): readonly Host[] {
+  const lacksKey = authority === null && authorityNameOf(cluster) !== null
+  if (!lacksKey && (!cluster.hasCompanyCa || certificates !== undefined)) return next.hosts
+  const isNew = (name: string) => !cluster.hosts.some((host) => host.name === name)
+  const hosts = next.hosts.filter(({ name }) => hostFiles.has(name) || isNew(name))
+  return hosts.length > 0 ? hosts : next.hosts
 }
 
 export function fileNameOf({ name }: Host): string {

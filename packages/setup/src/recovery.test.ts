@@ -57,6 +57,20 @@ test('a dead host is known from the brokers, and can be replaced after step 2', 
   assert.deepEqual([lockouts(site, NAMES), site.fileOf('kafka2').host.nodeId], [[], 2])
 })
 
+for (const [kind, options] of Object.entries({ etcd: {}, company: { ...COMPANY, ...POSTGRES } })) {
+  test(`a directory with ${kind} that lacks the file of a dead host can record the password of admin`, async () => {
+    const site = await siteWith(NAMES, options)
+    site.users.set('admin', 'changed')
+    await lose(site, { names: ['kafka1', 'kafka3'] })
+    recoverDirectory(site.operator, '/prod')
+    const notes: string[] = []
+    await site.prod.update({ adminPassword: 'changed', note: (text) => notes.push(text) })
+    assert.match(`${notes}`, /^kafka2 has no file[^,]*,[^,]*$/)
+    assert.deepEqual(lockouts(site, NAMES), [])
+    await assert.rejects(site.prod.update({ replaceHost: ['kafka2', 'kafka4'] }), /ca\.key|--certificates/)
+  })
+}
+
 test('a setting or CA that only one host has stays its hand edit', async () => {
   const site = await siteWith(NAMES)
   const { files } = site.host('kafka1')

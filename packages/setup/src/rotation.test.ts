@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { BROKER_SETTINGS } from './system-files.ts'
 import { COMPANY, OTHER_COMPANY, ROOT } from './testing/company.ts'
 import { type FakeSite, NAMES, siteWith, trusts } from './testing/fake-hosts.ts'
 import { credentialsOf, lockouts, rotate, rotationOf } from './testing/fake-rotation.ts'
@@ -221,4 +222,14 @@ test('wrong options, a damaged state, and brokers that log in as admin are refus
   await refuses(site, take, /log in as admin/)
   files.set('/prod/rotation.json', '{"step": 1}')
   await refuses(site, take, /rotation.json is damaged/)
+})
+
+test("an import from a host that has not taken step 3 does not bring back the brokers' old user", async () => {
+  const site = await siteWith(NAMES, POSTGRES)
+  await rotate(site, [1, 2])
+  await rotationOf(site).take(3)
+  const text = site.host('kafka2').read(BROKER_SETTINGS)!.replace('required ', 'required  ')
+  await site.prod.update({ imported: { name: 'file', text } })
+  await rotate(site, [3, 4])
+  assert.deepEqual([lockouts(site, NAMES), site.users.has('broker')], [[], false])
 })
