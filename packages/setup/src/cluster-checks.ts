@@ -48,7 +48,11 @@ export async function checkCluster(
   const views = viewsIn(answers)
   if (views.size === 0) return await checkNoneRuns(target, changes)
   const own = settingsIn(brokerSettingsIn(changes).text)
-  const problems = [...missingBrokers(target, { own, views }), ...(await differences(target, { own, views }))]
+  const problems = [
+    ...takenId(target, views),
+    ...missingBrokers(target, { own, views }),
+    ...(await differences(target, { own, views })),
+  ]
   if (problems.length === 0) return
   if (!target.isForced) throw new Error(`${problems.join('\n')}\nTo install this file anyway, add --force`)
   for (const problem of problems) target.warn(`Warning: ${problem}\n`)
@@ -115,6 +119,18 @@ export function unreachableText(port: number, reason: string): string {
 interface Compared {
   readonly own: ReadonlyMap<string, string>
   readonly views: ReadonlyMap<string, BrokerView>
+}
+
+/** A second broker with that id would wait, and take the id when the first one restarts. */
+function takenId({ file: { host } }: Target, views: Compared['views']): string[] {
+  const other = views
+    .values()
+    .flatMap(({ brokers }) => brokers)
+    .find((broker) => broker.nodeId === host.nodeId && !broker.isFenced && broker.host !== host.name)
+  if (other === undefined) return []
+  return [
+    `This file is for broker ${host.nodeId}, but that broker runs on ${other.host}. Stop it for good, or use the newest copy of the directory. If its machine has just stopped, try again in ten seconds`,
+  ]
 }
 
 /** A further broker whose directory is on the disk starts despite a lower setting. */
