@@ -48,10 +48,10 @@ test('a dry run shows no key and no password, also in a hand edit', async () => 
   const shown = (path: string) => withoutSecrets({ path, text: 'secret', reader: null })
   assert.deepEqual([shown('broker.pem'), shown('db-client.key'), shown('db-password')], Array(3).fill('(not shown)\n'))
   const all = systemFiles(file).map((one) =>
-    withoutSecrets({ ...one, text: `${one.text}gateway.jwt.secret=hunter\\\n2\n` }),
+    withoutSecrets({ ...one, text: `${one.text}gateway.jwt.secret=hunter\\\n2\n# gateway.jwt.secret=hunter1\n` }),
   )
   assert.doesNotMatch(all.join(), new RegExp(Object.values(file.cluster.passwords).join('|')))
-  assert.match(all.join(), /^super.users=User:admin\ngateway.jwt.secret=\*+\n,/m)
+  assert.match(all.join(), /^super.users=User:admin\ngateway.jwt.secret=\*+\n# gateway.jwt.secret=\*+\n,/m)
 })
 
 test('a host that was set up by hand is refused', async () => {

@@ -186,8 +186,10 @@ export function withoutSecrets({ path, text, parts }: SystemFile): string {
   if (/\.(pem|key)$|password$/.test(path)) return '(not shown)\n'
   if (parts === 'users') return text.replaceAll(/password=.*/g, 'password=********]')
   if (parts !== 'settings') return text
-  const shown = partsOf(parts, text).map(({ key, value, text }) =>
-    key !== null && isSecret(key, value) ? `${key}=********\n` : text,
-  )
+  const shown = partsOf(parts, text).map(({ key, value, text }) => {
+    if (key !== null) return isSecret(key, value) ? `${key}=********\n` : text
+    // An operator may have commented out a line with a password.
+    return text.replace(/^(\s*[#!][^=\n]*=).*/, '$1********')
+  })
   return shown.join('')
 }
