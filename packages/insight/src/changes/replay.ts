@@ -147,17 +147,28 @@ export class Replay implements AsyncDisposable {
     if (this.#sources.length === 0) return undefined
     this.#options.signal.throwIfAborted()
     const copies = this.#copies
-    const changed = [...Map.groupBy(this.#sources, ({ partition }) => partition)].map(([partition, sent]) => {
-      return { partition, progress: withSent(this.progressIn(partition), sent) }
-    })
+    const sources = this.#sources
+    let changed = this.#progressWith(sources)
     this.#copies = []
     this.#sources = []
     this.#bytes = 0
     const sent = await this.#producer?.transaction(async (transaction) => {
+      const sendProgress = async (): Promise<void> => {
+        for (const [page, offsets] of this.#commitsOf(changed))
+          await transaction.sendOffsets({ group: this.#groupOf(page), offsets })
+      }
       // The offsets come first, so that a missing permission for the group leaves no aborted records.
-      for (const [page, offsets] of this.#commitsOf(changed))
-        await transaction.sendOffsets({ group: this.#groupOf(page), offsets })
-      return copies.map(({ topic, record }) => transaction.send(topic, record))
+      await sendProgress()
+      const sends = copies.map(({ topic, record }) => transaction.send(topic, record))
+      const { id, topic } = this.#options
+      if (id !== copyIdOf(topic, topic)) return sends
+      // Copies in the source topic count as sent too. Otherwise a replay that continues would copy them again.
+      const own = (await Promise.all(sends))
+        .filter(({ partition }) => this.#beginnings.has(partition))
+        .map(({ partition, offset }) => ({ partition, start: offset, end: offset + 1 }))
+      changed = this.#progressWith([...sources, ...own])
+      await sendProgress()
+      return sends
     })
     for (const { partition, progress } of changed) this.progress.set(partition, progress)
     return await sent?.[0]
@@ -206,6 +217,12 @@ export class Replay implements AsyncDisposable {
       const progress = withSent(stored.offset > beginning ? stored : this.progressIn(partition), stored.later)
       if (progress.offset > beginning || progress.later.length > 0) this.progress.set(partition, progress)
     }
+  }
+
+  #progressWith(sources: readonly Source[]) {
+    return [...Map.groupBy(sources, ({ partition }) => partition)].map(([partition, sent]) => {
+      return { partition, progress: withSent(this.progressIn(partition), sent) }
+    })
   }
 
   /** Returns the offsets to commit, by page. */

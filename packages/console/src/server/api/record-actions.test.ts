@@ -208,6 +208,17 @@ test('a resend to its own topic ends at the end that its plan saw, and another p
     assert.equal((await console.request('/api/v1/topics/loop/records/resend', { body })).status, status)
 })
 
+test('a resend to its own topic that starts over copies no copy, but what others have written since', async () => {
+  const records = numbered(700)
+  await fill('own', records)
+  const to = { to: 'own' }
+  assert.equal((await step('own', '', to)).sent, 500)
+  const later = { partition: 0, value: 'later' }
+  await fill('own', [later])
+  for (const sent of [201, 0]) assert.equal((await step('own', '', to)).sent, sent)
+  assert.deepEqual(await valuesOf('own'), [...records, later].flatMap(({ value }) => [value, value]).sort())
+})
+
 test('dead letters return to their partitions without the added headers, and a corrected one is not sent again', async () => {
   await fill('home', [], 3)
   await fill('dead', [
