@@ -27,7 +27,10 @@ export interface Match extends Range {
 
 const FETCH_BYTES_MAX = 1024 * 1024
 
-/** Also yields the matches of aborted and open transactions, which are marked. */
+/**
+ * Also yields the matches of aborted and open transactions, which are marked. Rejects if a record cannot be compared
+ * because the schema registry is failing.
+ */
 export async function* matchesOf(client: Client, options: MatchOptions): AsyncGenerator<Match, void, void> {
   const { topic, ranges, signal } = options
   const partitions = ranges.map(({ partition }) => partition)
@@ -76,6 +79,7 @@ async function* matchesIn(
       const whole = filtered(record)
       const loading = reader.loading(whole, topic)
       if (loading !== null) await loading
+      reader.requireSchemas(whole, topic)
       if (!filter.matches(reader.searched(whole, topic))) continue
     }
     yield { partition: record.partition, start, end, record: { ...record, ...transaction } }

@@ -5,6 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { truncatedText } from '@ottla/base'
 import { originalOf } from '@ottla/client/consumer'
+import { SchemaRegistryError } from '@ottla/client/errors'
 import { RecordCursor } from '@ottla/protocol/records'
 import { ByteReader, FormatError, readSchema, schemaHeader } from '@ottla/schemas'
 import { mayBeConnectJson, mayBeMessagePack, messagePackJson, plainText } from '@ottla/schemas/display'
@@ -158,6 +159,18 @@ export class RecordReader {
     if (path === undefined) return null
     const subject = `${topic}-${part}`
     return this.#schemas.known(path, subject) === undefined ? this.#schemas.load(path, subject) : null
+  }
+
+  /** Throws SchemaRegistryError if only a failure of the registry prevents decoding. Call `loading` first. */
+  requireSchemas(record: FilteredRecord, topic: string): void {
+    if (!this.#schemas.isRegistryFailing) return
+    const headers = schemaHeaders(record)
+    for (const part of ['key', 'value'] as const) {
+      const bytes = record[part]()
+      const decoded = bytes === null ? null : this.#decoded(bytes, { topic, part, headers })
+      if (decoded !== null && 'reason' in decoded && decoded.reasonCode.startsWith('registry-'))
+        throw new SchemaRegistryError(`Cannot decode the records of "${topic}". ${decoded.reason}`, 'away')
+    }
   }
 
   /**

@@ -1,5 +1,8 @@
 /** Tests the actions on all matches of a query: the download and the resend. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { after, before, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
@@ -13,6 +16,7 @@ const ID = 'a-random-download-id'
 const [JANUARY_MS, JULY_MS] = [Date.UTC(2026, 0, 1, 12), Date.UTC(2026, 6, 1, 12)]
 
 const stack = new AsyncDisposableStack()
+let bootstrap: string
 let [client, console, masking] = [] as unknown as [Client, TestConsole, TestConsole]
 before(async () => {
   const settings = {
@@ -20,7 +24,7 @@ before(async () => {
     'transaction.state.log.num.partitions': '1',
     'log.retention.ms': '-1',
   }
-  const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0, settings }))
+  bootstrap = stack.use(await Broker.start({ storage: 'memory', port: 0, settings })).bootstrap
   client = stack.use(await openClient({ bootstrap }))
   console = stack.use(new TestConsole(bootstrap))
   masking = stack.use(new TestConsole(bootstrap, { settings: { 'masked.fields': 'pin' } }))
@@ -166,6 +170,37 @@ test('a cancelled download breaks off and cannot be repeated, and a failed one s
   )
   await assert.rejects(file('missing', ''))
   assert.match(JSON.stringify(await progress()), /"failed".*"message":".*missing/)
+})
+
+/** Fills the topic with a record that has a schema, and opens a console whose registry fails. */
+async function withoutRegistry(topic: string, settings = {}): Promise<TestConsole> {
+  await fill(topic, [{ partition: 0, value: Buffer.from([0, 0, 0, 0, 1, 34]) }])
+  const registry = stack.use(createServer((_, response) => response.writeHead(503).end('{}')).listen(0, '127.0.0.1'))
+  await once(registry, 'listening')
+  const url = `http://127.0.0.1:${(registry.address() as AddressInfo).port}`
+  return stack.use(new TestConsole(bootstrap, { settings: { ...settings, 'schema.registry.url': url } }))
+}
+
+test('a failing registry fails the downloads and resends that need it, and no others', async () => {
+  const failing = await withoutRegistry('avro')
+  const reason = /Cannot decode the records of .*avro.*503/
+  await assert.rejects(file('avro', 'field=id=17', failing), reason)
+  assert.equal((await failing.get<DownloadProgress>(`/topics/avro/downloads/${ID}`)).state, 'failed')
+  await assert.rejects(step('avro', 'field=id=17', { to: 'avro' }, failing), reason)
+  await assert.rejects(
+    file('avro-masked', '', await withoutRegistry('avro-masked', { 'masked.fields': 'pin' })),
+    reason,
+  )
+  assert.match(await file('avro', '', failing), /"offset":0/)
+  await fill('plain', numbered(2))
+  assert.match(await file('plain', 'field=n=1', failing), /"k1"/)
+})
+
+test('a list does not claim that nothing matches while the registry fails', async (t) => {
+  const failing = await withoutRegistry('avro-listed')
+  const last = (await failing.lines<RecordLine>('/topics/avro-listed/records?field=id=17')).at(-1)
+  t.todo("The console's search misses records while the schema registry is unavailable")
+  assert.equal(last?.type === 'end' && last.reason, 'error')
 })
 
 test('a resend proceeds in steps, and repeats nothing when it starts over, overlaps another, or runs twice at once', async () => {
