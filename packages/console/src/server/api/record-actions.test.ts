@@ -199,7 +199,7 @@ test('a failing registry fails the downloads and resends that need it, and no ot
 test('a list does not claim that nothing matches while the registry fails', async (t) => {
   const failing = await withoutRegistry('avro-listed')
   const last = (await failing.lines<RecordLine>('/topics/avro-listed/records?field=id=17')).at(-1)
-  t.todo("The console's search misses records while the schema registry is unavailable")
+  t.todo('A search in the console misses records while the schema registry is unavailable')
   assert.equal(last?.type === 'end' && last.reason, 'error')
 })
 
