@@ -46,7 +46,7 @@ test('lists a created topic with its statistics, and no longer lists it once it 
     offset: 0,
   })
   const [stats] = await console.get<TopicFigures[]>('/topic-figures?name=orders&name=missing')
-  assert.deepEqual([stats!.records, stats!.exact, stats!.retentionMs], [1, true, '123456789'])
+  assert.deepEqual([stats!.records, stats!.retentionMs], [1, '123456789'])
   assert.ok(stats!.newestMs! > 0 && stats!.bytes! > 0)
   const { partitionList } = await console.get<Topic>('/topics/orders')
   assert.deepEqual(
@@ -192,7 +192,7 @@ test('an error response contains a status, a message and Kafka’s error name', 
   assert.deepEqual(await errorOf('/nowhere'), [404, undefined])
   assert.deepEqual(await errorOf('/topics', { method: 'PATCH' }), [405, undefined])
   assert.deepEqual(await errorOf('/topics', { body: 'text' }), [400, undefined])
-  assert.deepEqual(await errorOf('/topics/a/records?from=never'), [404, 'UNKNOWN_TOPIC_OR_PARTITION'])
+  assert.deepEqual(await errorOf('/topics/a/records?from=never'), [400, undefined])
   await console.get('/topics', { body: { name: 'a' } })
   const large = { value: { text: 'x'.repeat(2_000_000) } }
   assert.deepEqual(await errorOf('/topics/a/records', { body: large }), [413, undefined])

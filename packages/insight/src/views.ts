@@ -157,12 +157,8 @@ export interface Rates {
 export interface TopicFigures {
   readonly name: string
   readonly bytes: number | null
-  /**
-   * End offsets minus start offsets. `exact` is false if the topic may be compacted or transactional: "at most N
-   * records".
-   */
+  /** End offsets minus start offsets. It is an upper bound, because of compaction and transaction markers. */
   readonly records: number | null
-  readonly exact: boolean
   /** Null if the topic is empty, the caller may not read it, or a partition is unavailable. */
   readonly newestMs: number | null
   readonly recordsIn: number | null

@@ -205,7 +205,7 @@ export function RecordCount({
 }): JSX.Element {
   const { t, format } = useConsole()
   const text = format.count(stats?.records)
-  if (stats === undefined || stats.exact || !stats.records) return h('span', null, text)
+  if (!stats?.records) return h('span', null, text)
   return h('span', { title: t.atMostExplained }, isShort ? `≤ ${text}` : t.atMost(text))
 }
 

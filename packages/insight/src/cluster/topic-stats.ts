@@ -53,7 +53,6 @@ export async function topicStats({ client, memory }: Access, names: readonly str
         ? await describeConfigs(client, [{ type: 'topic', name }], { names: SETTINGS })
         : []
       const setting = (key: string): string | null => config?.entries.find((entry) => entry.name === key)?.value ?? null
-      const cleanupPolicy = setting('cleanup.policy')
       return {
         name,
         bytes:
@@ -61,9 +60,6 @@ export async function topicStats({ client, memory }: Access, names: readonly str
             ? null
             : sum(partitions.map(({ bytes }) => bytes!)),
         records: isComplete ? sum(partitions.map(({ start, end }) => end - start)) : null,
-        // The count is inexact for compacted and transactional topics. A transaction marker occupies an offset, but is
-        // not a record. A topic whose settings the caller may not describe may be compacted.
-        exact: cleanupPolicy?.includes('compact') === false && own.every(({ timestampMs }) => timestampMs !== null),
         newestMs: isComplete
           ? own.reduce<number | null>((newest, { timestampMs }) => later(newest, timestampMs), null)
           : null,
@@ -71,7 +67,7 @@ export async function topicStats({ client, memory }: Access, names: readonly str
           ? memory.growth.of(`records of ${name}`, sum(partitions.map(({ end }) => end)), partitions.length)
           : null,
         retentionMs: setting('retention.ms'),
-        cleanupPolicy,
+        cleanupPolicy: setting('cleanup.policy'),
       }
     }),
   )
