@@ -37,6 +37,27 @@ export function signInTasks(started: () => ThreeMachines, needsFirefox: { skip?:
     await page.context().close()
   })
 
+  test('signing out ends the live view of another tab', async () => {
+    const { console, client, origin } = started()
+    await createTopics(client, [{ name: 'watched' }])
+    await using producer = new Producer(client)
+    await producer.send('watched', { value: 'before' })
+    const page = await console.browser.newPage()
+    await signIn(page, 'admin')
+    const other = await page.context().newPage()
+    await other.goto(`${origin}/topics/watched`)
+    await other.getByRole('cell', { name: 'before' }).waitFor()
+    const live = other.waitForResponse(/live=true/)
+    await other.getByRole('button', { name: 'Live' }).click()
+    await live
+    await signOut(page, 'admin')
+    await producer.send('watched', { value: 'afterwards' })
+    const left = other.getByRole('heading', { name: 'You have signed out' })
+    await left.or(other.getByRole('cell', { name: 'afterwards' })).waitFor()
+    assert.ok(await left.isVisible())
+    await page.context().close()
+  })
+
   test('a wrong password ends on a page, in the language of the browser', async () => {
     const { console, origin } = started()
     const page = await console.open('nobody', `${origin}/topics`, { locale: 'zh-CN' })

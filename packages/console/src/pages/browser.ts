@@ -84,7 +84,7 @@ export function signInAgain(): void {
 }
 
 /**
- * Ends the session or makes the browser forget its password, clears what this tab has stored, and leaves the console.
+ * Ends the session or makes the browser forget its password, and leaves the console in all tabs.
  * Resolves with false if the user is still signed in.
  */
 export async function signOut({ hasPassword }: { readonly hasPassword: boolean }): Promise<boolean> {
@@ -94,13 +94,33 @@ export async function signOut({ hasPassword }: { readonly hasPassword: boolean }
     delete document.documentElement.dataset['leaving']
     return false
   }
+  const channel = signOutChannel()
+  channel.postMessage(hasPassword ? 'signed-out' : 'oidc/signed-out')
+  channel.close()
+  forgetAndLeave(url)
+  return true
+}
+
+/** Leaves when another tab signs out, because a live view needs no further request, and would continue. */
+export function followSignOuts(): void {
+  signOutChannel().addEventListener('message', ({ data }) => {
+    if (!('leaving' in document.documentElement.dataset)) forgetAndLeave(data as string)
+  })
+}
+
+function signOutChannel(): BroadcastChannel {
+  return new BroadcastChannel(`ottla.sign-out ${document.baseURI}`)
+}
+
+/** Clears what this tab has stored. */
+function forgetAndLeave(url: string): void {
+  document.documentElement.dataset['leaving'] = ''
   try {
     for (const name of Object.keys(sessionStorage)) if (name.startsWith('ottla.')) sessionStorage.removeItem(name)
   } catch {
     // Storage is disabled, so there is nothing to forget.
   }
   leaveFor(new URL(url, document.baseURI))
-  return true
 }
 
 /** Resolves with the page to open next. */
