@@ -42,9 +42,9 @@ export function SendAllDialog({ topic, queryString, hasLetters, onSent, onClose 
   const resend: Resend = { ...(destination === 'topic' && { to: target.trim() }), ...(again && { again }) }
   const pathOf = (action: string): string => `${apiPath('topics', topic, 'records', action)}?${queryString}`
   const { plan, failure, recount } = usePlan(pathOf('resend-plan'), resend)
-  const refusal = useRefusal(
-    ...(plan?.targets ?? []).map(({ topic: name }) => ({ operation: 'write', on: 'topic', name }) as const),
-  )
+  // Only the server can check a topic whose name is masked.
+  const named = (plan?.targets ?? []).filter((one) => one.topic !== '•••')
+  const refusal = useRefusal(...named.map(({ topic: name }) => ({ operation: 'write', on: 'topic', name }) as const))
   const run = async (): Promise<string> => {
     let total: ResendStep | null = null
     setSent(0)

@@ -7,7 +7,7 @@
 import { originalOf, withOwnMemory } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
 import { copyIdOf, RejectedRecordError, Replay, replayIdOf } from '@ottla/insight/changes'
-import { cursorOf, type Match, matchesOf, type ReadRecord } from '@ottla/insight/records'
+import { cursorOf, MASK_TEXT, type Match, matchesOf, type ReadRecord } from '@ottla/insight/records'
 import { HttpError, httpErrorOf } from '@ottla/service'
 import type { RecordPlace, ResendStep } from '../api.ts'
 import { auditResend } from './api/record-audit.ts'
@@ -16,6 +16,7 @@ import { partitionsOf, recordQueryOf, wholeRanges } from './record-query.ts'
 
 const STEP_RECORDS_MAX = 500
 const STEP_MS_MAX = 1_000
+const ORIGIN_NAMES = /^kafka_dlt-original-(topic|consumer-group)$/
 
 /**
  * Returns the replay that remembers the record, and its copy. A dead letter returns as its original, unless `to` names
@@ -70,8 +71,8 @@ export async function resendStep(
     await (dryRun ? send() : auditResend(send(), { ...context, topics: step.targets })).catch(failure)
     return {
       ...step.counts,
-      targets: Array.from(step.targets, ([name, records]) => ({ topic: name, records })),
-      groups: [...step.groups],
+      targets: Array.from(step.targets, ([name, records]) => ({ topic: step.shown(name), records })),
+      groups: [...step.groups].filter((group) => step.shown(group) === group),
       start: cursorOf({ newestFirst: false, ranges }),
       cursor: cursorOf({ newestFirst: false, ranges: left }),
     }
@@ -92,6 +93,8 @@ class Step implements AsyncDisposable {
   /** The number of records for each topic. */
   readonly targets = new Map<string, number>()
   readonly groups = new Set<string>()
+  /** The names in dead letters' headers that the masks hide. */
+  readonly #hidden = new Set<string>()
   readonly #replays = new Map<string, Replay>()
   readonly #options: StepOptions
 
@@ -114,6 +117,7 @@ class Step implements AsyncDisposable {
       if (!again) return
     }
     this.counts.sent++
+    if (route.isReturn) await this.#noteHidden(found)
     if (route.group !== null) this.groups.add(route.group)
     this.targets.set(route.topic, (this.targets.get(route.topic) ?? 0) + 1)
     const { partition: _, ...byKey } = route.record
@@ -126,6 +130,20 @@ class Step implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#replays.values().map((replay) => replay[Symbol.asyncDispose]()))
+  }
+
+  shown(name: string): string {
+    return this.#hidden.has(name) ? MASK_TEXT : name
+  }
+
+  async #noteHidden(letter: ReadRecord): Promise<void> {
+    const { reader } = this.#options
+    if (reader.masks === null) return
+    const { topic, group } = originalOf(letter)!
+    const headers = letter.headers.filter(({ key }) => ORIGIN_NAMES.test(key))
+    const row = await reader.rowOf({ ...letter, key: null, value: null, headers }, { isWhole: true })
+    for (const { name, value } of row.headers)
+      if (value.masked) this.#hidden.add(name.endsWith('topic') ? topic : group!)
   }
 
   /** A copy in a topic of the user's choice would carry the masked values to whoever may read that topic. */

@@ -12,7 +12,7 @@ export {
 } from '../formats/schemas.ts'
 export { type Match, type MatchOptions, matchesOf } from './all-matches.ts'
 export { liveLines } from './live-view.ts'
-export { fieldsIn, type MaskRules, Masks } from './masks.ts'
+export { fieldsIn, MASK_TEXT, type MaskRules, Masks } from './masks.ts'
 export { NewestRecords } from './newest-records.ts'
 export { withReadTimeout } from './read-timeout.ts'
 export { type FilteredRecord, filtered, pathOf, RecordFilter } from './record-filter.ts'

@@ -285,6 +285,17 @@ test('a resend names the dead letter at which it stops', async () => {
   await assert.rejects(plan('orphans', '', {}), /404.*gone-1.* does not exist.*partition 0, offset 0/)
 })
 
+test('the plan of a resend does not name an origin whose headers are masked', async () => {
+  await fill('secret')
+  await fill('secret-dlt', [letter('a', { topic: 'secret' })])
+  const settings = { 'masked.fields': 'kafka_dlt-original-topic,kafka_dlt-original-consumer-group' }
+  await using hiding = new TestConsole(bootstrap, { settings })
+  const { targets, groups } = await step('secret-dlt', '', {}, hiding)
+  assert.deepEqual([targets, groups, await valuesOf('secret')], [[{ topic: '•••', records: 1 }], [], ['a']])
+  const other = await step('secret-dlt', '', { again: true }, masking)
+  assert.deepEqual([other.targets, other.groups], [[{ topic: 'secret', records: 1 }], ['g']])
+})
+
 test('masked values reach no file and no other topic, but a dead letter returns whole', async () => {
   await fill('cards')
   await fill('cards-dlt', [letter('{"pin":1234}', { topic: 'cards' }), { partition: 0, value: '{"id":1}' }])
