@@ -217,6 +217,7 @@ test('a member of etcd moves to a new address only if it is dead, also after a m
   site.boot('kafka4')
   await assert.rejects(site.install('kafka4', { job: 'replace', isForced: true }), /it is alive/)
   site.hosts.delete('kafka2')
+  site.brokers.delete(2)
   await assert.rejects(site.install('kafka4'), /add --replace/)
   assert.deepEqual((await site.install('kafka4', { job: 'replace' }))!.states, [
     ['etcd', '3 of 3 members are healthy'],

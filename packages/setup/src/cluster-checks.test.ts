@@ -118,12 +118,15 @@ test('a broker that rejects the login only for a moment, or alone, does not stop
   }
 })
 
-test('a new host takes the id of a broker on another host only when that one has stopped', async () => {
+test('a new host takes the id of a broker on another host only when that one is unregistered', async () => {
   const site = await siteWith(NAMES, { postgres: 'postgres://me@db/app' })
   await site.prod.update({ replaceHost: ['kafka2', 'kafka4'] })
   const before = site.boot('kafka4').state
   await assert.rejects(site.install('kafka4', REPLACE), /for broker 2, but that broker runs on kafka2/)
   assert.deepEqual(site.host('kafka4').state, before)
   site.hosts.delete('kafka2')
+  await assert.rejects(site.install('kafka4', REPLACE), /broker unregister --host kafka2/)
+  assert.deepEqual(site.host('kafka4').state, before)
+  site.brokers.delete(2)
   assert.equal((await site.install('kafka4', REPLACE))!.error, null)
 })

@@ -121,13 +121,17 @@ interface Compared {
   readonly views: ReadonlyMap<string, BrokerView>
 }
 
-/** A second broker with that id would wait, and take the id when the first one restarts. */
+/** A broker with an empty disk does not start while its id is registered for another host. */
 function takenId({ file: { host } }: Target, views: Compared['views']): string[] {
-  const other = views
-    .values()
-    .flatMap(({ brokers }) => brokers)
-    .find((broker) => broker.nodeId === host.nodeId && !broker.isFenced && broker.host !== host.name)
+  const others = [...views.values().flatMap(({ brokers }) => brokers)].filter(
+    (broker) => broker.nodeId === host.nodeId && broker.host !== host.name,
+  )
+  const other = others.find(({ isFenced }) => !isFenced) ?? others[0]
   if (other === undefined) return []
+  if (other.isFenced)
+    return [
+      `This file is for broker ${host.nodeId}, which is still registered for ${other.host}. If that machine is gone for good, run: ottla broker unregister --host ${other.host}`,
+    ]
   return [
     `This file is for broker ${host.nodeId}, but that broker runs on ${other.host}. Stop it for good, or use the newest copy of the directory. If its machine has just stopped, try again in ten seconds`,
   ]
