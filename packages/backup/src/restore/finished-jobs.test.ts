@@ -55,7 +55,7 @@ async function reopen(
   request: RestoreRequest = { untilMs: 0 },
 ) {
   const disk = new MemoryDisk()
-  const directory = { disk, pathOf: (id: string) => `/${id}` }
+  const directory = { disk, fileOf: (id: string, partitionName: string) => `/${id}/${segmentPath(partitionName, 0)}` }
   const context = { directory, request, signal: new AbortController().signal } as unknown as BackupContext
   const topics = Object.entries(partitions).map(([name, texts]) => {
     const words = texts.map((text) => text.split(' '))
