@@ -26,7 +26,7 @@ Starts a read-only broker on 127.0.0.1, with the console and the schema registry
 "ottla sql" or "ottla consume" with --bootstrap. Meanwhile, every user of this machine can read the backup.`
 
 export function addBackup(program: Command, run: Runner): void {
-  const backup = brokerGroup(program, 'backup', 'back up a running cluster, and restore topics (preview)')
+  const backup = brokerGroup(program, 'backup', 'back up a running cluster, and restore topics')
   backup.addHelpText('after', DESTINATION_HELP)
   const load = () => import('../commands/backup.ts')
   const offline = (name: string, description: string): Command =>
