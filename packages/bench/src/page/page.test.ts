@@ -122,7 +122,7 @@ test('rows have distinct names, and each comparison of brokers has the last rele
   const all = allRows(field)
   assert.equal(new Set(all.map(({ name }) => name)).size, all.length)
   const without = all.filter(({ contenders }) => !contenders.some(({ name }) => name === RELEASE))
-  assert.deepEqual([...new Set(without.map(groupOf))], ['parts', 'sizing', 'disk', 'race', 'rivals'])
+  assert.deepEqual([...new Set(without.map(groupOf))], ['parts', 'sizing', 'disk', 'race', 'rivals', 'growth'])
 })
 
 test('a selection can leave out contenders, but never the first', () => {
