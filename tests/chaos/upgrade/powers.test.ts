@@ -21,7 +21,7 @@ const WITHIN: Readonly<Record<string, string>> = {
   'DELETE /topics/{name}/downloads/{id}': 'POST /topics/{name}/records/search',
   'POST /topics/{name}/records/resend-plan': 'POST /topics/{name}/records',
   'POST /topics/{name}/records/resend': 'POST /topics/{name}/records',
-  'PATCH /groups/{name}/jobs': 'DELETE /topics/{name}',
+  'PATCH /groups/{name}/jobs': 'POST /topics/{name}/records',
 }
 
 /** Returns a request for each route of the console's API other than GET. */
