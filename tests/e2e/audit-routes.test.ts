@@ -33,7 +33,10 @@ const TABLES: Readonly<Record<string, readonly { method: string; path: string }[
 const NOT_ADMINISTRATIVE = [
   /^\w+ (?:GET|OPTIONS) /,
   /^console POST \/(?:groups\/\{name\}\/(?:jobs\/retry|offsets\/plan)|topics\/\{name\}\/records(?:\/search)?)$/,
-  /^console POST \/acls\/plan$/,
+  /^console POST \/topics\/\{name\}\/records\/resend(?:-plan)?$/,
+  /^console POST \/(?:acls|topics\/\{name\}\/settings|brokers\/\{id\}\/settings)\/plan$/,
+  /^console DELETE \/topics\/\{name\}\/downloads\/\{id\}$/,
+  /^console PATCH \/groups\/\{name\}\/jobs$/,
   /^console POST \/subjects\/\{name\}\/check$/,
   /^gateway POST \/queues\/\{name\}\/\w+$/,
   /^registry POST \/(?:subjects\/:subject$|compatibility\/)/,

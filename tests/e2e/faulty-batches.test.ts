@@ -51,11 +51,11 @@ test('recovery keeps faulty batches, and the console, the gateway, SQL and the l
   }
   for (const [partition, fault] of BATCH_FAULTS.entries()) {
     const isUndecodable = UNDECODABLE.includes(fault)
+    // The records before a surplus one are returned.
+    const hidesSecond = isUndecodable && fault !== 'too many records'
     assert.match(await textOf(`/api/v1/topics/t/records?from=oldest&partition=${partition}`), /"type":"end"/, fault)
-    assert.match(await textOf(`/api/v1/topics/t/records/${partition}/1`), isUndecodable ? /Cannot/ : /faulty/, fault)
-    for (const path of isUndecodable ? [`/api/v1/topics/t/records/${partition}/1`, gatewayPage(partition)] : []) {
-      // The records before the surplus one are returned.
-      if (fault === 'too many records' && path === gatewayPage(partition)) continue
+    assert.match(await textOf(`/api/v1/topics/t/records/${partition}/1`), hidesSecond ? /Cannot/ : /faulty/, fault)
+    for (const path of hidesSecond ? [`/api/v1/topics/t/records/${partition}/1`, gatewayPage(partition)] : []) {
       const response = await fetch(`http://${broker.bootstrap}${path}`)
       const { code, message } = await response.json()
       assert.deepEqual([response.status, code], [502, 'CORRUPT_MESSAGE'], `${fault}: ${path}`)
