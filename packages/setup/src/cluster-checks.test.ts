@@ -101,7 +101,7 @@ test('a host is refused if a broker runs behind a closed port, and installed if 
   await site.refuses(/as the user admin/)
 })
 
-test('a broker that rejects the login only for a moment, or alone, does not stop the installation', async () => {
+test('a broker that rejects the password only for a moment, or alone, does not stop the installation', async () => {
   for (const isRejecting of [
     (_: string, ms: number) => ms < 2_000,
     (address: string, ms: number) => address < 'kafka2' && address > '2' && ms < 1,
