@@ -7,6 +7,15 @@ import { pathToFileURL } from 'node:url'
 
 export const { mock } = process.getBuiltinModule('node:test')
 
+/** The mocks of methods since the last test. */
+const methodMocks: { readonly mock: { restore(): void } }[] = []
+mock.method = new Proxy(mock.method, {
+  apply(method, tracker, args) {
+    methodMocks.push(Reflect.apply(method, tracker, args))
+    return methodMocks.at(-1)
+  },
+})
+
 type Body = (context: object) => unknown
 type Declaration = [name: string, body: Body] | [name: string, options: { readonly skip?: unknown }, body: Body]
 
@@ -87,6 +96,8 @@ async function run(body: Body): Promise<void> {
     if (!isTodo) throw error
   } finally {
     mock.reset()
+    // Node restores the oldest mock first, so a method that was mocked twice would keep its first mock in later tests.
+    for (const one of methodMocks.splice(0).reverse()) one.mock.restore()
     for (const cleanup of cleanups) await cleanup()
   }
 }

@@ -116,3 +116,13 @@ test('a file’s hooks run before its first test, and after each', async () => {
     unusable: [],
   })
 })
+
+test('a method that one test mocks twice is the original again in the next test', async () => {
+  const tests = `
+    test('mocks', (t) => { for (const value of [1, 2]) t.mock.method(Math, 'abs', () => value) })
+    test('due', async () => assert.equal((await load()).isDue(Math.abs(-6)), true))`
+  assert.deepEqual(await verdicts({ source: IS_DUE, tests }, { replacements: ['now <= 5'] }), {
+    verdicts: ['killed'],
+    unusable: [],
+  })
+})
