@@ -1,5 +1,5 @@
 /** The error of an admin change of which some items may have succeeded. */
-import { recognizeAcrossCopies } from '@ottla/base'
+import { listed, recognizeAcrossCopies } from '@ottla/base'
 import { type Acl, ProtocolError, type QuotaEntity } from '@ottla/protocol'
 import type { ConfigResource } from './configs.ts'
 
@@ -28,9 +28,8 @@ export class AdminError extends ProtocolError {
   readonly outcomes: readonly ItemOutcome[]
 
   constructor(failures: readonly [ProtocolError, ...ProtocolError[]], outcomes: readonly ItemOutcome[]) {
-    const lines = failures.slice(0, NAMED_FAILURES_MAX).map(({ message }) => message)
-    if (failures.length > lines.length) lines.push(`${failures.length - lines.length} more failed: see outcomes`)
-    super(failures[0].error, lines.join('\n'))
+    const lines = failures.map(({ message }) => message)
+    super(failures[0].error, listed(lines, { max: NAMED_FAILURES_MAX, separator: '\n' }))
     this.outcomes = outcomes
   }
 }

@@ -92,7 +92,7 @@ test(
     const linesFor = async (names: string) =>
       (await failureOf(admin.deleteTopics(client, [...names]))).message.split('\n')
     assert.equal((await linesFor('abcde')).length, 5)
-    assert.deepEqual((await linesFor('abcdefg')).slice(5), ['2 more failed: see outcomes'])
+    assert.match((await linesFor('abcdefg')).slice(4).join('\n'), /^.*"e".* \(and 2 more\)$/)
   }),
 )
 

@@ -2,6 +2,7 @@
  * Handles a call that has thrown, by the rules of `forEachBatch` (group/retries.ts): a backoff until the last attempt,
  * then halves without a backoff, and a dead letter for a record that has used its attempts alone.
  */
+import { listed } from '@ottla/base'
 import { isLogAppendTime } from '@ottla/protocol/records'
 import { blameOf, isUnrecoverable } from '../../blame.ts'
 import type { Client } from '../../client.ts'
@@ -82,6 +83,5 @@ function placeOf({ chunks }: Bulk): string {
   const places = Array.from(Map.groupBy(chunks, ({ batch }) => partitionKey(batch)).values(), (own) =>
     offsetsText(own[0]!.batch, { first: own[0]!.records[0]!.offset, last: own.at(-1)!.records.at(-1)!.offset }),
   )
-  const omitted = places.splice(NAMED_PARTITIONS_MAX).length
-  return [...places, ...(omitted > 0 ? [`${omitted} more partitions`] : [])].join(', ') || 'partitions that it has lost'
+  return listed(places, { max: NAMED_PARTITIONS_MAX }) || 'partitions that it has lost'
 }
