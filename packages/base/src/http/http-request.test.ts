@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { deferred } from '../deferred.ts'
+import { aborted, deferred } from '../deferred.ts'
 import { NetworkError } from '../network/network.ts'
 import { selfSigned, testClientTls } from '../testing/certificates.ts'
 import { httpRequest } from './http-request.ts'
@@ -19,6 +19,27 @@ test('returns the status and body of a response, including an error response', a
     const { status, body } = await httpRequest({ url: new URL(`http://127.0.0.1:${server.port}/keys`) })
     assert.deepEqual([status, body], [expected.status, expected.body])
   }
+})
+
+test('passes the headers of a response to onHeaders', async () => {
+  await using server = await serve({ ...plain(429, ''), headers: { 'retry-after': '7' } })
+  const seen: unknown[] = []
+  const url = new URL(`http://127.0.0.1:${server.port}/`)
+  await httpRequest({ url, onHeaders: (headers) => void seen.push(headers['retry-after']) })
+  assert.deepEqual(seen, ['7'])
+})
+
+test('a request that gets no response in time fails with ETIMEDOUT', async () => {
+  await using server = await HttpServer.listen({
+    host: '127.0.0.1',
+    port: 0,
+    respond: ({ gone }) => aborted(gone).then(() => plain(200, '')),
+  })
+  const url = new URL(`http://127.0.0.1:${server.port}/`)
+  await assert.rejects(httpRequest({ url, timeoutMs: 1 }), ({ code, message, cause }: NetworkError) => {
+    assert.deepEqual([code, (cause as Error).name], ['ETIMEDOUT', 'AbortError'])
+    return message.endsWith('timed out after 1 ms')
+  })
 })
 
 test('redacts the secret parts of the URL in an error message', async () => {
