@@ -42,6 +42,11 @@ test("a rejection has the caller's address, and not the query, which may contain
   }
 })
 
+test('a request from within the process has the loopback address, and no listener', () => {
+  const { caller } = rejectionOf(REQUEST, { status: 403, user: null })!
+  assert.deepEqual(caller, { user: null, address: '127.0.0.1', listener: '' })
+})
+
 test("a denial names the topic of a console's or a gateway's route, and only then the missing permission", () => {
   for (const [url, permission, expected] of [
     ['/api/v1/topics/orders/records?x=1', 'Read', { topic: 'orders', permission: 'Read' }],

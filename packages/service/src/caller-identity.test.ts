@@ -8,6 +8,7 @@ import { CallerClients, type User } from './caller-clients.ts'
 import { type RuntimePorts, ServiceRuntime } from './runtime.ts'
 import { type Caller, HttpError, type Service } from './service.ts'
 import type { ClusterAddress, ServiceConfig, ServiceRequest } from './service-config.ts'
+import { TopicDeniedError } from './topic-access.ts'
 
 interface Visit extends Partial<ServiceRequest> {
   readonly settings?: ServiceConfig['settings']
@@ -40,7 +41,7 @@ async function visit(
   const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [] }
   const config = { name: 'sample', settings, cluster, listeners: { MAIN: { ...cluster, ...at } } }
   const service: Service = ({ routes }) => {
-    routes.all('/', async (c) => {
+    routes.all('*', async (c) => {
       await act(c.env)
       return c.text('')
     })
@@ -172,4 +173,28 @@ test('the audit trail gets the changes and the denials of a caller, with its use
   for (const sent of [PROVIDER, { isLocal: false }])
     await visit(sent, () => Promise.reject(new HttpError(403, 'Denied')), { audit })
   assert.deepEqual(events, ['success ann 192.0.2.7', '403 bob 192.0.2.7', '403 null 192.0.2.7'])
+})
+
+test('the audit trail gets the reads of a caller, with the name in its token, and the permission that it lacks', async (t) => {
+  acceptAll(t)
+  const events: unknown[] = []
+  const audit: RuntimePorts['audit'] = {
+    begin: () => assert.fail(),
+    accessed: ({ user, fullName }, { activity }) => void events.push([user, fullName, activity]),
+    rejected: ({ caller: { user, fullName }, topic, permission }) => events.push([user, fullName, topic, permission]),
+  }
+  const claims = Buffer.from('{"sub":"bob","name":"Bob Lee"}').toString('base64url')
+  const named = { ...PROVIDER, headers: { authorization: `Bearer e30.${claims}.x` } }
+  const read = ({ recordAccess }: Caller) =>
+    recordAccess?.({ operation: 'GET /', activity: 'read', resource: { type: 'topic', name: 't' }, status: 'success' })
+  assert.equal(await visit(named, read), 200, 'A broker need not have a trail')
+  for (const sent of [named, PASSWORD]) await visit(sent, read, { audit })
+  for (const error of [new TopicDeniedError('t', 'write'), new HttpError(403, 'Read-only')])
+    await visit({ ...named, url: '/topics/t' }, () => Promise.reject(error), { audit })
+  assert.deepEqual(events, [
+    ['bob', 'Bob Lee', 'read'],
+    ['ann', undefined, 'read'],
+    ['bob', 'Bob Lee', 't', 'write'],
+    ['bob', 'Bob Lee', 't', undefined],
+  ])
 })

@@ -494,3 +494,14 @@ test('on a listener with SASL, each kind of token leads to its own user or rejec
     else assert.throws(() => guard(request, rules), expected)
   }
 })
+
+test('a caller without credentials is offered tokens if the brokers take them, but not by the console', () => {
+  for (const [name, more, offersTokens] of [
+    ['gateway', { oauth: OAUTH }, true],
+    ['gateway', {}, false],
+    ['console', { oauth: OAUTH }, false],
+  ] as const) {
+    const rules = { ...WITH_SASL, name, cluster: { ...WITH_SASL.cluster, ...more } }
+    assert.throws(() => guard(requestOf({}), rules), { status: 401, offersTokens })
+  }
+})

@@ -74,6 +74,18 @@ test('an error thrown by a route becomes a JSON error response, and only unexpec
   )
 })
 
+test('a route that fails after its caller has disconnected is not logged', async () => {
+  const gone = new AbortController()
+  await using service = await open(({ routes }) => {
+    routes.get('/', () => {
+      gone.abort()
+      throw new Error('planted')
+    })
+  })
+  const request = { method: 'GET', url: '/', headers: {}, isLocal: true, body: new Uint8Array() }
+  assert.deepEqual([(await service.runtime.handle(request, gone.signal)).status, service.logger.lines], [500, []])
+})
+
 test('startup fails if a boolean setting has an invalid value', async () => {
   await assert.rejects(
     open(({ settings }) => void settings.boolean('switch')),

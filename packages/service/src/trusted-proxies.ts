@@ -22,7 +22,6 @@ export class TrustedProxies {
   }
 
   has(address: string): boolean {
-    if (this.#addresses.size === 0) return false
     return this.#addresses.has(addressKey(address)) || this.#ranges.some((range) => isInRange(address, range))
   }
 
