@@ -31,6 +31,13 @@ test('a change whose thread ends before it reports the result has an unknown out
   assert.deepEqual(lines, ['User:ann 10.0.0.7 s success', 'User:ann 10.0.0.7 s unknown'])
 })
 
+test('a caller without a user is anonymous', async () => {
+  const { lines, sender } = connected({ isRecording: true })
+  const finish = await sender.begin({ ...CALLER, user: null }, CHANGES)
+  finish({ changes: CHANGES, status: 'success' })
+  assert.deepEqual(lines, ['User:ANONYMOUS 10.0.0.7 s success'])
+})
+
 test('a change is rejected in a process whose broker does not serve', async () => {
   await assert.rejects(connected({ isRecording: false }).sender.begin(CALLER, CHANGES), { status: 503 })
 })
@@ -44,7 +51,9 @@ test('reads and rejections reach the trail with their caller, their service and 
   )
   let trail: unknown = { accessedInConsole, failed, login }
   const receiver = new AuditReceiver({ service: 'console', trail: () => trail as ServiceTrail })
-  const sender = new AuditSender((message) => assert.equal(receiver.receive(message), null))
+  const sender = new AuditSender((message) =>
+    assert.deepEqual([message.kind, receiver.receive(message)], ['audit', null]),
+  )
   const caller = { ...CALLER, fullName: 'Ann Lee', groups: ['Group:ops'] }
   const access = {
     operation: 'GET /',
