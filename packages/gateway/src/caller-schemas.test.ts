@@ -126,3 +126,9 @@ test('with protobufJson, a bytes field takes base64, and without it text, also i
     ],
   )
 })
+
+test('protobufJson has no effect on a schema of another type', async () => {
+  await using fixture = await gatewayFixture({ call: registryWith(POINT) })
+  await fixture.gateway.request(`${URL}?encode=value&protobufJson=true`, { body: '{"x":1,"y":2}' })
+  assert.deepEqual((await fixture.gateway.request(`${URL}?decode=true`)).json.value, { x: 1, y: 2 })
+})
