@@ -135,3 +135,26 @@ test('a warning goes to the listener, or else becomes a process warning, and a c
   )
   assert.deepEqual(published, ['[OTTLA_C] Third', 'Queue "q": cannot work: down', 'Connected to b:1'])
 })
+
+test('a warning is repeated once a minute for each code and group, and counts those in between', async () => {
+  const heard: string[] = []
+  const events = new ClientEvents('a', ({ message }) => heard.push(message))
+  for (const [code, group, nowMs] of [
+    ['A', 'g', 0],
+    ['A', 'h', 1],
+    ['B', 'g', 2],
+    ['A', 'g', 3],
+    ['A', 'g', 59_999],
+    ['A', 'g', 60_000],
+    ['A', 'g', 120_000],
+  ] as const)
+    events.warnOfGroup(code, { group, nowMs, message: () => `at ${nowMs}` })
+  await Promise.resolve()
+  assert.deepEqual(heard, [
+    '[A] Group "g": at 0',
+    '[A] Group "h": at 1',
+    '[B] Group "g": at 2',
+    '[A] Group "g": at 60000 (2 more since the last warning)',
+    '[A] Group "g": at 120000',
+  ])
+})

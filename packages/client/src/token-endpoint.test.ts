@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'
+import { selfSigned } from '@ottla/base/testing/certificates.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { clientCredentials } from './client-credentials.ts'
 import { AuthenticationError } from './errors.ts'
@@ -39,10 +41,12 @@ test('sends the client credentials to the identity provider in the same form as 
     const { state, token } = provider(more)
     state.reply = { status: 200, body: '{"access_token":" a.b.c ","expires_in":60}' }
     assert.equal(await token(), 'a.b.c')
+    const { accept, 'content-type': type } = state.sent[0]!.headers!
+    assert.deepEqual([accept, type], ['application/json', 'application/x-www-form-urlencoded'])
     return [state.sent[0]!.body, atob(state.sent[0]!.headers!['authorization']!.replace('Basic ', ''))]
   }
   assert.deepEqual(await sentWith({}), ['grant_type=client_credentials&scope=kafka.write+a%26b', 'job:1:hush/+'])
-  assert.deepEqual(await sentWith({ encodes: true, scope: '' }), [
+  assert.deepEqual(await sentWith({ encodes: true, scope: ' ' }), [
     'grant_type=client_credentials',
     'job%3A1:hush%2F%2B',
   ])
@@ -53,6 +57,31 @@ test('a refusal names its reason', async () => {
   state.reply = { status: 401, body: '{"error":"invalid_client","error_description":"who?"}' }
   const message = 'Cannot get a token from https://provider/token: status 401, invalid_client, who?'
   await assert.rejects(token(), { name: 'AuthenticationError', message })
+  state.reply = { status: 503, body: '{"error":{"code":7}}' }
+  await assert.rejects(token(), { code: 'EPROTO', message: /: status 503$/ })
+})
+
+test('the token is the access token of a successful response, or else its id token', async () => {
+  for (const [status, body, expected] of [
+    [200, { access_token: 'a', id_token: 'i' }, 'a'],
+    [201, { access_token: 'a' }, 'a'],
+    [200, { id_token: 'i' }, 'i'],
+    [200, { access_token: ' ', id_token: 'i' }, 'i'],
+    [200, { access_token: 7 }, 'AuthenticationError'],
+    [200, null, 'AuthenticationError'],
+    [400, { access_token: 'a' }, 'AuthenticationError'],
+  ] as const) {
+    const { state, token } = provider()
+    state.reply = { status, body: JSON.stringify(body) }
+    assert.equal(await token().catch(({ name }) => name), expected, state.reply.body)
+  }
+})
+
+test('a token that has expired while the machine was suspended is not reused', async () => {
+  const { time, token } = provider()
+  const first = await token()
+  time.jumpWall(100_000)
+  assert.notEqual(await token(), first)
 })
 
 for (const [status, error, atFirst, later] of [
@@ -140,6 +169,22 @@ test('clientCredentials sends its audience and parameters, and works with a prov
   assert.equal(bodies.at(-1), 'grant_type=client_credentials')
   for (const odd of [{ audience: 1 }, { parameters: 'a=b' }, { parameters: { a: ['b'] } }])
     assert.throws(() => clientCredentials({ ...account, ...(odd as object) }), /TypeError: .*"parameters"/)
+})
+
+test('clientCredentials trusts the given CA, sends its scope and encoding, and reuses its token', async () => {
+  const { key, chain } = selfSigned('provider', 'IP:127.0.0.1')
+  const requests: string[] = []
+  await using server = createTlsServer({ key, cert: chain }, async (request, response) => {
+    requests.push(`${atob(request.headers.authorization!.replace('Basic ', ''))} ${await text(request)}`)
+    response.end('{"access_token":"t","expires_in":3600}')
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const account = { url, clientId: 'a', clientSecret: 'b+', scope: 'read', urlEncode: true }
+  await assert.rejects(clientCredentials(account)(), NetworkError)
+  const token = clientCredentials({ ...account, ssl: { ca: chain } })
+  assert.deepEqual([await token(), await token()], ['t', 't'])
+  assert.deepEqual(requests, ['a:b%2B grant_type=client_credentials&scope=read'])
 })
 
 for (const aheadMs of [0, 600_000]) {

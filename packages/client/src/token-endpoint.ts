@@ -2,6 +2,7 @@
  * Obtains tokens as Java's client does: from the token endpoint of an identity provider, with a client id and secret
  * (RFC 6749, 4.4). A token is reused for all connections until most of its lifetime has passed.
  */
+import { isObject } from '@ottla/base'
 import { type HttpClient, type HttpReply, httpRequest, type IssuedToken, TokenCache } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'
 import type { Clock } from '@ottla/base/time'
@@ -101,7 +102,7 @@ async function send(request: TokenRequest, http: HttpClient): Promise<TokenReply
     onHeaders: (headers) => {
       retryAfter = headers['retry-after']
     },
-    ...(tls === undefined ? {} : { tls }),
+    ...(tls && { tls }),
   })
   return { ...reply, retryAfter }
 }
@@ -121,7 +122,7 @@ function tokenIn({ status, body }: HttpReply, nowMs: number): IssuedToken | null
   const token = [reply['access_token'], reply['id_token']].find((one) => typeof one === 'string' && one.trim() !== '')
   if ((status !== 200 && status !== 201) || typeof token !== 'string') return null
   // The lifetime of a token that is no JWT is in the response. A token without any serves only one authentication.
-  const validMs = validityMs(token.trim(), nowMs) ?? Number(reply['expires_in']) * 1000
+  const validMs = validityMs(token, nowMs) ?? Number(reply['expires_in']) * 1000
   return { token: token.trim(), validMs: Math.max(0, validMs) || 0 }
 }
 
@@ -154,7 +155,7 @@ function formEncoded(text: string): string {
 function jsonObject(text: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(text)
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}
+    return isObject(value) ? value : {}
   } catch {
     return {}
   }

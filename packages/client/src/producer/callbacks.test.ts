@@ -81,3 +81,23 @@ test('a send waits only as long as its options allow', async () => {
   await assert.rejects(time.until(producer.send('t', { value: 'a' }, { timeoutMs: 50 })), /may still be stored/)
   await time.until(producer.close())
 })
+
+test('a record that no batch takes was never sent, and one of a split batch was', async () => {
+  const { time, broker, open } = await fakeCluster()
+  let requestCount = 0
+  const partitionResponses = [{ index: 0, errorCode: errorCode('MESSAGE_TOO_LARGE'), baseOffset: -1 }]
+  broker.on(Produce, ({ topicData }) =>
+    requestCount++ === 0 ? { responses: topicData.map((topic) => ({ ...topic, partitionResponses })) } : null,
+  )
+  const producer = new Producer(await open())
+  const wereSent: boolean[] = []
+  const records = [0, 0, 9].map((partition) => ({ partition, value: 'v'.repeat(1000) }))
+  producer.sendEach('t', records, {
+    stored: () => assert.fail(),
+    failed: (index, _, wasSent) => {
+      wereSent[index] = wasSent
+    },
+  })
+  await time.until(producer.close({ timeoutMs: 1_000 }))
+  assert.deepEqual([requestCount, wereSent], [2, [true, true, false]])
+})

@@ -55,3 +55,30 @@ test('a draining worker is not ready, and the queue is live until its last worke
     await time.sleep(5000)
     assert.equal(stateOf(kafka), 'true true undefined')
   }))
+
+test('work ends while its queue is being set up: with the reason of its signal, or without an error at a close', () =>
+  runApplication(async ({ open, time, network }) => {
+    const kafka = open()
+    await kafka.client()
+    network.cut('broker', 'process-0')
+    const stop = new AbortController()
+    const [stopped, closed] = [{ signal: stop.signal }, {}].map((options) => queueOf(kafka).work(() => {}, options))
+    await time.sleep(1000)
+    stop.abort(new RangeError('stop'))
+    await assert.rejects(stopped!, /stop/)
+    await Promise.all([closed, kafka.close()])
+    await assert.rejects(
+      queueOf(kafka).work(() => {}),
+      { name: 'DisposedError' },
+    )
+  }))
+
+test('work without a handler, or with an invalid option, is rejected', () =>
+  runApplication(async ({ open }) => {
+    const queue = queueOf(open())
+    await assert.rejects(queue.work('send' as never), /A handler function is required/)
+    await assert.rejects(
+      queue.work(() => {}, { concurrency: 0 }),
+      /concurrency/,
+    )
+  }))

@@ -134,3 +134,30 @@ test('the assignment of a fenced member is not current while it waits to rejoin'
   await time.run(2_000)
   assert.equal(consumer.isAssignmentCurrent, false)
 })
+
+test('autoCommit sets the interval of commits, which is five seconds unless it is given', async () => {
+  for (const [autoCommit, everyMs] of [
+    [undefined, 5000],
+    [null, 5000],
+    [true, 5000],
+    [{}, 5000],
+    [{ everyMs: 8000 }, 8000],
+  ] as const) {
+    const { time, join, committed } = await classicFixture()
+    const consumer = await join({ autoCommit: autoCommit as never })
+    void consumer.forEach(() => {})
+    await time.run(everyMs - 1500)
+    assert.notEqual(committed.get(0), END)
+    await time.run(1000)
+    assert.equal(committed.get(0), END)
+  }
+})
+
+test('an invalid autoCommit is rejected with its name', async () => {
+  const { join } = await classicFixture()
+  await assert.rejects(join({ autoCommit: 'false' as never }), /^TypeError: Invalid autoCommit of GroupConsumer.join/)
+  await assert.rejects(
+    join({ autoCommit: { everyMs: -1 } }),
+    /Invalid everyMs -1 in "autoCommit" of GroupConsumer.join/,
+  )
+})

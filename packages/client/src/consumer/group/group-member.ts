@@ -527,13 +527,8 @@ function commitIntervalOf(autoCommit: unknown): number {
   const of = 'GroupConsumer.join'
   if (autoCommit != null && autoCommit !== true && !isObject(autoCommit))
     throw new TypeError(`Invalid autoCommit of ${of}: write { everyMs } or false`)
-  const given = (isObject(autoCommit) ? autoCommit['everyMs'] : null) ?? COMMIT_INTERVAL_MS
-  const everyMs = durationOr({
-    of: `"autoCommit" of ${of}`,
-    name: 'everyMs',
-    given,
-    byDefault: COMMIT_INTERVAL_MS,
-  })
+  const given = isObject(autoCommit) ? autoCommit['everyMs'] : null
+  const everyMs = durationOr({ of: `"autoCommit" of ${of}`, name: 'everyMs', given, byDefault: COMMIT_INTERVAL_MS })
   return Math.min(everyMs, TIMER_MS_MAX)
 }
 

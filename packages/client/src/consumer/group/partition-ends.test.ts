@@ -85,6 +85,18 @@ test(
 )
 
 test(
+  'a partition without a known leader has no lag, and does not hide that of the others',
+  onTwoBrokers(async (cluster) => {
+    const { all, ends, left, lags } = await start(cluster)
+    all[0]!.topic = 'unknown'
+    ends.follow()
+    await cluster.time.sleep(1000)
+    assert.deepEqual(lags(), [null, 3])
+    left.abort()
+  }),
+)
+
+test(
   'a leader that does not answer gets one request at a time and delays no other, and a failure refreshes the leaders',
   onTwoBrokers(async (cluster) => {
     const { ends, left, lags } = await start(cluster)
