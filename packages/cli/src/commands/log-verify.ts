@@ -2,6 +2,7 @@
  * Implements `ottla log verify`, which lists the corrupt files of a data directory, and the files that the broker will
  * rebuild at its next startup.
  */
+import { listed } from '@ottla/base'
 import { type Finding, verifyPath } from '@ottla/storage/inspection'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
@@ -30,10 +31,9 @@ export async function verify(
   const totals = { partitions: 0, segments: 0, batches: 0, bytes: 0, damages: 0, rebuilt: 0, notes: 0 }
   for (const path of paths) {
     const findings: Finding[] = []
-    let omitted = 0
+    let count = 0
     const report = (finding: Finding): void => {
-      if (findings.length < WAITING_FINDINGS_MAX) findings.push(finding)
-      else omitted++
+      if (++count <= WAITING_FINDINGS_MAX) findings.push(finding)
       if (finding.severity === 'damage') totals.damages++
       else if (finding.severity === 'rebuilt') totals.rebuilt++
       else totals.notes++
@@ -42,8 +42,9 @@ export async function verify(
     const verified = await verifyPath(path.replace(/\/+$/, ''), { disk: context.disk, deep, report })
     context.signal.throwIfAborted()
     for (const key of ['partitions', 'segments', 'batches', 'bytes'] as const) totals[key] += verified[key]
-    for (const finding of findings) await print(context, options.json ? `${JSON.stringify(finding)}\n` : text(finding))
-    if (omitted > 0) await print(context, `and ${omitted} more\n`)
+    if (options.json) for (const finding of findings) await print(context, `${JSON.stringify(finding)}\n`)
+    else if (count > 0)
+      await print(context, `${listed(findings.map(text), { max: count, separator: '\n', total: count })}\n`)
   }
   await print(context, options.json ? `${JSON.stringify({ summary: totals })}\n` : summary(totals))
   if (totals.damages > 0)
@@ -53,7 +54,7 @@ export async function verify(
 }
 
 function text({ severity, file, position, problem, meaning }: Finding): string {
-  return `${severity} ${file}${position === null ? '' : ` at ${position}`}: ${problem} (${meaning})\n`
+  return `${severity} ${file}${position === null ? '' : ` at ${position}`}: ${problem} (${meaning})`
 }
 
 function summary({ segments, batches, bytes, damages, rebuilt, notes }: Record<string, number>): string {
