@@ -27,6 +27,7 @@ test('an empty cell is null, absent or empty text, and never a number', () => {
       [{ kind: 'text', none: 'null' }, '', 'null'],
       [{ kind: 'integer', none: 'null' }, ' n/a', 'null'],
       [{ kind: 'integer', none: 'absent' }, ' ', undefined],
+      [{ kind: 'integer' }, ' ', /the empty cell/],
       [{ kind: 'integer' }, '', /the empty cell in column "a" .* make the field optional/],
     ],
     { nullMarker: ['n/a'] },
@@ -145,13 +146,14 @@ test("a database's list is read by the type of its items, and a mistake in JSON 
 })
 
 test("if quotes decide, a quoted marker is an enum's symbol", () => {
-  const column = { index: 0, name: 'a', type: { kind: 'symbol', none: 'null' }, scope: 0 } as const
-  const valuesOf = (nulls: CellOptions['nulls']) => {
+  const valuesOf = (nulls: CellOptions['nulls'], kind: 'symbol' | 'integer' = 'symbol') => {
+    const column = { index: 0, name: 'a', type: { kind, none: 'null' }, scope: 0 } as const
     const read = new CellReader({ nullMarker: ['NA'], nulls }, assert.fail).readerOf(column, { parse: verbatim })
     return [true, false].map((isQuoted) => read({ cells: ['NA'], quoted: [isQuoted], line: 2, nextLine: 3 }))
   }
   assert.deepEqual(valuesOf('unquoted'), ['NA', null])
   assert.deepEqual(valuesOf('any'), [null, null])
+  assert.deepEqual(valuesOf('unquoted', 'integer'), [null, null])
 })
 
 test("a BLOB of MySQL's export is rejected if --encoding has converted it", () => {
@@ -165,7 +167,9 @@ test("a BLOB of MySQL's export is rejected if --encoding has converted it", () =
     ],
     options,
   )
-  assertCases([[bytes, 'é', '"é"']], { ...options, encoding: 'UTF-8' })
+  for (const encoding of ['UTF-8', 'utf8', 'unicode-1-1-utf-8', undefined])
+    assertCases([[bytes, 'é', '"é"']], { ...options, encoding })
+  assertCases([[bytes, 'é', '"é"']], { bytes: 'raw', encoding: 'latin1' })
 })
 
 /** Returns the kinds of warnings that a text cell gets. */
@@ -173,6 +177,7 @@ function warningsOf(written: string, options: CellOptions = {}, type: Column['ty
   const kinds: string[] = []
   const reader = new CellReader(options, (kind, text) => {
     assert.match(text, kind === 'backslashes' ? /^Line 2: the backslashes in column "a"/ : /around the text in column/)
+    assert.match(text, /are kept\. .* add --/)
     kinds.push(kind)
   })
   const quoted = written.startsWith('Q') ? [true] : undefined
@@ -222,4 +227,42 @@ test('bytes that are no UTF-8 fit only a field of bytes', () => {
 
 test('an unknown time zone is a usage error', () => {
   assert.throws(() => new CellReader({ timeZone: 'Mars/Base' }, assert.fail), { name: 'UsageError' })
+})
+
+test('a number with two readings is read in English, and fails at the end unless another has shown the mark', () => {
+  const cases: [type: Column['type'], cell: string][] = [
+    [{ kind: 'double' }, '1.209'],
+    [{ kind: 'decimal', scale: 3 }, '1.209'],
+    [{ kind: 'integer' }, '1,209'],
+  ]
+  for (const [type, cell] of cases) {
+    const reader = new CellReader({}, assert.fail)
+    const read = reader.readerOf({ index: 0, name: 'a', type, scope: 0 }, { parse: JSON.parse })
+    assert.equal(String(read({ cells: [cell], line: 2, nextLine: 3 })), cell.replace(',', ''))
+    assert.throws(() => reader.checkDoubts(), /Line 2: .*--decimal point or/)
+    read({ cells: ['1,000.0'], line: 3, nextLine: 4 })
+    reader.checkDoubts()
+  }
+})
+
+test('an empty text that has become null is in doubt only if it had quotes', () => {
+  const column = { index: 0, name: 'a', type: { kind: 'text', none: 'null' }, scope: 0 } as const
+  for (const isQuoted of [true, false]) {
+    const reader = new CellReader({}, assert.fail)
+    const row = { cells: ['', 'x'], quoted: [isQuoted], line: 2, nextLine: 3 }
+    reader.nulls.observe(row, ['a', 'b'])
+    assert.deepEqual([reader.readerOf(column, { parse: verbatim })(row), reader.nulls.isInDoubt], [null, isQuoted])
+  }
+})
+
+test("a wrapper, such as Protobuf's StringValue, gets its converted text or bytes, and a bug in that is no error of the cell", () => {
+  const read = (type: Partial<FieldType>, convert: (value: unknown) => unknown, binary?: Map<number, Buffer>) => {
+    const column = { index: 0, name: 'a', type: { kind: 'text', parts: () => ({}), ...type }, scope: 0 } as Column
+    const row = { cells: ['ff'], binary, line: 2, nextLine: 3 }
+    return new CellReader({}, assert.fail).readerOf(column, { parse: verbatim, convert })(row)
+  }
+  const wrap = (value: unknown) => ({ value })
+  assert.deepEqual(read({}, wrap), { value: 'ff' })
+  assert.deepEqual(read({ isBytes: true }, wrap, new Map([[0, Buffer.of(0xff)]])), { value: Buffer.of(0xff) })
+  assert.throws(() => read({}, () => assert.fail('Planted')), { name: 'AssertionError' })
 })

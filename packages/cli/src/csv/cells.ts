@@ -58,7 +58,7 @@ export class CellReader {
     this.#options = options
     this.#warn = warn
     const { backslashEscapes = false, encoding = 'utf-8' } = options
-    this.#convertsBytes = backslashEscapes && !/^utf[-_]?8/i.test(encoding)
+    this.#convertsBytes = backslashEscapes && !/utf[-_]?8/i.test(encoding)
     try {
       this.#texts = new TextReader(options)
     } catch (cause) {

@@ -47,6 +47,13 @@ for (const [name, options, lines, meanings, adopted] of [
   ['empty text alone', DATABASE, ['x,""'], 'value blank value value value marker', ''],
   ['--nulls any', { ...DATABASE, nulls: 'any' }, [',""'], 'blank blank value value value marker', ''],
   ['--nulls unquoted', { nulls: 'unquoted' }, [',""'], 'null value value value value value', ''],
+  [
+    '--nulls unquoted with the empty marker',
+    { nullMarker: ['', 'NA'], nulls: 'unquoted' },
+    ['x,x'],
+    'null value marker value value value',
+    '',
+  ],
   ['--backslash-escapes', { backslashEscapes: true }, [',""'], 'value value value value value marker', ''],
 ] as const) {
   test(`the meaning of empty cells and markers after ${name}`, () => {

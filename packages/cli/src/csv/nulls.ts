@@ -70,7 +70,7 @@ export class NullRule {
       if (isQuoted) return 'value'
       return text === '' ? (this.#emptyIsNull ? 'null' : 'value') : this.isMarker(text) ? 'marker' : 'value'
     }
-    if (this.#markers.size > 0 && this.#markers.has(text.trim())) return 'marker'
+    if (this.isMarker(text.trim())) return 'marker'
     // Only databases write `\N`, and their empty cell is then the empty string.
     return text !== '' || (!this.#isGiven && !isQuoted && this.#markers.has(DATABASE_NULL)) ? 'value' : 'blank'
   }
