@@ -30,6 +30,7 @@ test('converts input in a given encoding to UTF-8, and rejects invalid input', a
   assert.deepEqual(await linesOf(Buffer.from('\xc4\n', 'latin1'), 'latin1'), [utf8('Ä')])
   await assert.rejects(linesOf(Buffer.from([0xc4, 10]), 'utf-8'), /not valid utf-8: specify another/)
   await assert.rejects(checkEncoding('x'), /"x" is not a known encoding/)
+  for (const name of [undefined, 'raw', 'latin1']) await checkEncoding(name)
 })
 
 test('a byte order mark takes precedence over the name of an encoding', async () => {

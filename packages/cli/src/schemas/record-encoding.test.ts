@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { systemClock } from '@ottla/base/time'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { RegistryConnection } from '@ottla/client/registry'
+import type { CommandContext } from '../context.ts'
+import { type EncodingOptions, recordSchemas, throwEncodingError } from './record-encoding.ts'
+
+const PROTOBUF = {
+  schemaType: 'PROTOBUF',
+  schema: 'syntax = "proto3"; message A { int32 n = 1; } message B { bytes b = 1; }',
+}
+const AVRO = { schema: '"int"' }
+
+/** Returns a function that encodes a value with this schema, and gives the bytes after the schema id in hex. */
+async function encoderOf(t: TestContext, registered: object, options: Partial<EncodingOptions> = {}) {
+  t.mock.method(RegistryConnection.prototype, 'requestObject', async () => ({ id: 7, ...registered }))
+  const context = { clock: systemClock, signal: new AbortController().signal } as CommandContext
+  const given = { bootstrap: '127.0.0.1:0', registry: 'http://127.0.0.1:0', schema: 'latest', ...options }
+  const { encode } = await recordSchemas(context, 't', given)
+  return async (value: string) => ((await encode({ value }, 3)).value as Buffer).toString('hex', 5)
+}
+
+test('a value that cannot be encoded is an error of its line, which tells invalid JSON from a mismatch', async (t) => {
+  const encode = await encoderOf(t, AVRO)
+  assert.equal(await encode('1'), '02')
+  await assert.rejects(encode('{'), { name: 'InputError', message: /^Line 3: the value is not JSON: / })
+  await assert.rejects(encode('"a"'), { name: 'InputError', message: /^Line 3: the value does not match its schema/ })
+})
+
+test("a registry's failure is not blamed on the line, and keeps its exit code", () => {
+  const place = { part: 'value', line: 3, isFound: false } as const
+  assert.throws(() => throwEncodingError(new SchemaRegistryError('down', 'failing'), place), {
+    name: 'UnavailableError',
+  })
+})
+
+test('bytes of the chosen Protobuf message are base64 with --protobuf-json, and text in a CSV file', async (t) => {
+  const hexOf = async (json: string, options: Partial<EncodingOptions>) =>
+    await (await encoderOf(t, PROTOBUF, { message: 'B', ...options }))(json)
+  assert.equal(await hexOf('{"b":"YQ=="}', { protobufJson: true }), '02020a0161')
+  assert.equal(await hexOf('{"b":"YQ=="}', { csv: true, bytes: 'raw' }), '02020a0459513d3d')
+  assert.equal(await hexOf('{"b":{"base64":"YQ=="}}', {}), '02020a0161')
+})
