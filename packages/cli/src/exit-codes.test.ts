@@ -11,3 +11,8 @@ test('only an unanswered connection leads to the advice to start a broker', () =
   ] as const)
     assert.match(errorText(new BrokersUnreachableError(`Cannot reach any broker (${cause})`)).split('\n')[1]!, advice)
 })
+
+test('the advice for an unreachable broker is given for no other error with the same words', () => {
+  const message = 'Cannot fetch the records: the broker closed the connection'
+  assert.equal(errorText(new Error(message)), message)
+})

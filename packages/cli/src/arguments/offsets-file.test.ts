@@ -63,7 +63,8 @@ test('an offsets file with timestamps round-trips', () => {
 test("a name gets an apostrophe only if it may be a harmful formula, because Kafka's tool does not strip it", () => {
   const offsets = ['-orders', 'a-b'].map((topic) => ({ topic, partition: 0, offset: 5 }))
   assert.equal(offsetsFile(offsets), '-orders,0,5\na-b,0,5\n')
-  for (const name of ['-A1', '--', '-1.5', '@shop/billing', '+eu:账单']) assert.equal(nameCell(name), name)
+  for (const name of ['-A1', '--', '-1.5', '@shop/billing', '+eu:账单', 'a -b', ' -b'])
+    assert.equal(nameCell(name), name)
   for (const name of ['=1+1', '-SUM(1)', "+cmd|'/c calc'!A0", '@f(x)']) assert.equal(nameCell(name), `'${name}`)
   assert.equal(nameCell('x;=f(1,2)'), `"x;'=f(1,2)"`)
   for (const group of ['=g', "'=g"]) {

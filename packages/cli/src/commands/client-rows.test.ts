@@ -83,3 +83,44 @@ test(
     assert.match(await preview(), /No producer or consumer of "t" was seen by the brokers that answered.\n/)
   }),
 )
+
+test(
+  'over ten rows that differ only in a generated part of their ids become one, with their total rate and latest time',
+  onTwoBrokers(async (cluster) => {
+    const rowsOf = async (entries: readonly Fields[]) => {
+      answer(cluster, entries)
+      return (await commandLine(cluster)('client list')).match(/(?<=^ann ).*/gm)!
+    }
+    const generated = [
+      '7',
+      '42',
+      'x1',
+      'ab12cd',
+      '1x',
+      'beef',
+      'C0FFEE',
+      'facade',
+      '1-ab2cd-beef',
+      'beef-22-x3',
+      'dead-facade',
+    ]
+    const entries = generated.map((part, i) => ({
+      clientId: `job-${part}.worker`,
+      bytesPerSecond: 10,
+      lastAgeMs: i === 4 ? 2000 : 5000 + 1000 * i,
+    }))
+    const named = ['job-bee.worker', 'job-beefy.worker', 'job-xbeef.worker', 'job-1-bee.worker', 'job-1-beefy.worker']
+    const rows = await rowsOf([...entries, ...named.map((clientId) => ({ clientId }))])
+    const folded = 'job-*.worker (11 ids) ::1 - reads t 110 B/s'
+    assert.deepEqual(
+      rows.toSorted(),
+      [`${folded} 2 s ago`, ...named.map((id) => `${id} ::1 - reads t - 0 s ago`)].sort(),
+    )
+    for (const active of [0, 10])
+      assert.deepEqual(await rowsOf(entries.map((one, i) => (i === active ? { ...one, connections: 1 } : one))), [
+        `${folded} now`,
+      ])
+    assert.equal((await rowsOf(entries.slice(1))).length, 10)
+    assert.equal((await rowsOf(entries.map((one, i) => (i === 0 ? { ...one, topic: 'u' } : one)))).length, 11)
+  }),
+)

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { VERSION } from '@ottla/base'
+import { Intercepts } from '@ottla/client/testing/intercepts.ts'
+import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { runInMemory } from '../testing/cli-fixture.ts'
 import { threeMachines } from '../testing/three-machines.ts'
 
@@ -201,4 +203,24 @@ test('a move that is stuck neither stops the restart nor counts as a replica in 
   assert.deepEqual([code, one.calls], [0, ['go 2@host-2']], text)
   await one.stop(3)
   assert.match((await one.run('broker can-stop 2')).text, /^orders +0 +1 +2 +(3,4|4,3)$/m)
+})
+
+test('a degraded broker gets a warning and is restarted first with its host, and one that cannot be asked gets neither', async (t) => {
+  await using one = await fixture()
+  await one.start(1002)
+  let degraded = 'host-2:9102'
+  new Intercepts(t).on(DescribeTaskFailures, async (_, send, address) => {
+    if (address === 'own:9092') throw new Error('Planted')
+    return { ...(await send()), ...(address === degraded && { restartProblem: 'it has no keys' }) }
+  })
+  const warningsIn = (text: string) => text.match(/Warning: .*/g)
+  assert.deepEqual(warningsIn(await one.ottla('broker can-stop 3')), [
+    'Warning: broker 1002 is degraded: it has no keys',
+  ])
+  const hostsOf = async (ids: string) => (await one.ottla(`cluster restart ${ids} --by-host`)).match(/host-\d/g)
+  assert.deepEqual(await hostsOf('3 2 1002'), ['host-2', 'host-3'])
+  degraded = 'host-3:9092'
+  assert.deepEqual(await hostsOf('2 1002 3'), ['host-3', 'host-2'])
+  assert.deepEqual(await hostsOf('3 2 1002'), ['host-3', 'host-2'])
+  assert.deepEqual(warningsIn(await one.ottla('cluster restart')), ['Warning: broker 3 is degraded: it has no keys'])
 })

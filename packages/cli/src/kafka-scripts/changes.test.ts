@@ -116,3 +116,14 @@ test(
     assert.deepEqual([left.sort(), await fixture.users()], [['ann c', 'null undefined'], ''])
   }),
 )
+
+test(
+  "an export of several groups' offsets has no name that a spreadsheet would run",
+  onTwoBrokers(async (fixture) => {
+    await fixture.fill('a')
+    for (const group of ['=f(1)', 'g']) await fixture.commit(group, 'a0=1')
+    const reset = '--reset-offsets --all-groups --all-topics --to-earliest --dry-run --export'
+    const text = await commandLine(fixture)(`kafka-script kafka-consumer-groups ${reset}`)
+    assert.deepEqual(text.trim().split('\n').sort(), ["'=f(1),a,0,0", 'g,a,0,0'])
+  }),
+)

@@ -19,6 +19,10 @@ test('aligns tables and fields by display width', () => {
   assert.equal(fields(rows), '👨‍👩‍👧:     1\n订单组: 1\na:      1\n')
 })
 
+test('a row may lack its last cells', () => {
+  assert.equal(table(['A', 'B', 'C'], [['x'], ['x', 'y', 'z']]), 'A  B  C\nx\nx  y  z\n')
+})
+
 test('prints only the header of an empty table', () => {
   assert.equal(table(['A', 'B'], []), 'A  B\n')
 })

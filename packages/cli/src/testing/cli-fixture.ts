@@ -76,6 +76,7 @@ interface InMemory {
   readonly runShell?: CommandContext['runShell']
   /** Aborted when the reader of the output leaves. */
   readonly outputClosed?: AbortSignal
+  readonly errorIsTerminal?: boolean
 }
 
 /** Runs a command against the broker named `own` on an in-memory network. `text` contains both output streams. */
@@ -104,6 +105,7 @@ async function startInMemory(
     runShell,
     outputClosed = new AbortController().signal,
     showsCluster = false,
+    errorIsTerminal = false,
     signal = new AbortController().signal,
   }: InMemory,
   args: readonly string[],
@@ -116,7 +118,13 @@ async function startInMemory(
   }
   const ports = { network: network.join('operator'), clock: time, timers: time, random: seededRandom(1) }
   const context = {
-    streams: fakeStreams({ write, writeError: write, outputClosed, wholeFile: async (path) => disk.readFile(path) }),
+    streams: fakeStreams({
+      write,
+      writeError: write,
+      outputClosed,
+      errorIsTerminal,
+      wholeFile: async (path) => disk.readFile(path),
+    }),
     clock: time,
     disk,
     signal,
