@@ -45,7 +45,7 @@ test('a text in the form of another type is rejected', () => {
   const cases: [StoredTime, string[]][] = [
     [INSTANT, ['2026-05-01', '2026-05-01T12:00:00', '1500', `x${large}`, `${large}x`, 'infinity', '24:00:00']],
     [LOCAL, ['2026-05-01', '2026-05-01T12:00:00Z']],
-    [CLOCK, ['12:00:00Z', '24:00:00', large]],
+    [CLOCK, ['12:00:00Z', '12:00:00 BC', '24:00:00', large]],
     [{ ...CLOCK, hasEndOfDay: true }, ['x']],
     [DATE, ['2026-05-01T00:00:00', large]],
     [BOUNDED, ['an infinity', 'infinity+']],

@@ -30,6 +30,7 @@ test('Avro: a union with null is optional, and one with a string keeps text', as
     [[{ type: 'record', name: 'R', fields: [] }, 'int'], 'json'],
     [{ type: 'string', logicalType: 'uuid' }, 'symbol'],
     [{ type: 'long', logicalType: 'local-timestamp-micros' }, 'local 6'],
+    [{ type: 'map', values: 'int' }, 'json'],
     [{ type: 'array', items: 'int' }, 'json'],
   ]
   for (const [schema, expected] of cases) assert.equal(await typesOf('AVRO', schema), expected, JSON.stringify(schema))
@@ -40,6 +41,12 @@ test('Avro: the fields of an optional record have their aliases, and the types o
   const inner = { name: 'inner', type: { type: 'record', name: 'Inner', fields: [] } }
   const order = { type: 'record', name: 'Order', fields: [{ name: 'state', aliases: ['was'], type: 'State' }, inner] }
   assert.deepEqual(await typesOf('AVRO', ['null', order], [state]), { 'state was': 'symbol', inner: 'json' })
+})
+
+test("Avro: Debezium's record of a scale and a value is a decimal", async () => {
+  const fields = Object.entries({ scale: 'int', value: 'bytes' }).map(([name, type]) => ({ name, type }))
+  const total = { name: 'total', type: { type: 'record', name: 'io.debezium.data.VariableScaleDecimal', fields } }
+  assert.deepEqual(await typesOf('AVRO', { type: 'record', name: 'Order', fields: [total] }), { total: 'decimal' })
 })
 
 test('Protobuf: only a field with presence can be absent', async () => {

@@ -158,3 +158,13 @@ test('a large schema gets its required values, and only its first optional ones'
     [listsOf(100, 1), undefined],
   ])
 })
+
+test('of two references with the same id, the last one counts', async () => {
+  const $id = 'https://example.com/money'
+  await check([[{ $ref: $id }, 0]], { old: { $id, type: 'boolean' }, new: { $id, ...INTEGER } })
+})
+
+test('a schema that takes too much work is rejected', async () => {
+  const text = JSON.stringify({ minItems: 256, items: { allOf: Array(8_000).fill(true) } })
+  await assert.rejects(sampleOf({ type: 'JSON', text, references: [] }, OPTIONS), /sample takes more than \d+ steps/)
+})

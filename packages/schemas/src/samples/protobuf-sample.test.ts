@@ -15,7 +15,7 @@ test('a message shows each field, and the first of a oneof', async () => {
       enum State { NEW = 0; PAID = 1; }
       message PairsEntry { option map_entry = true; string key = 1; bool value = 2; }
       message SizesEntry { option map_entry = true; int32 key = 1; bool value = 2; }
-      string note = 1; bytes raw = 2; bool paid = 3; sint64 id = 4; State state = 5; repeated Line lines = 6;
+      string note = 1; bytes raw = 2; bool paid = 3; sint64 order_id = 4; State state = 5; repeated Line lines = 6;
       map<string, int32> names = 7; map<bool, string> flags = 8; map<int64, Line> ids = 9;
       repeated PairsEntry pairs = 10; repeated SizesEntry sizes = 11;
       oneof payment { string card = 12; string iban = 13; }
@@ -29,7 +29,7 @@ test('a message shows each field, and the first of a oneof', async () => {
       note: '',
       raw: '',
       paid: false,
-      id: 0,
+      order_id: 0,
       state: 'NEW',
       lines: [{ count: 0 }],
       names: { key: 0 },

@@ -41,7 +41,7 @@ test('all bytes are printed so that they are read back', async () => {
     { numRuns: 2_000 },
   )
   assert.equal(unambiguousText(Buffer.from('hello')), 'hello')
-  assert.deepEqual(['hello', '\\x00a', 'AQID'].map(unambiguousBlob), ['hello', '\\x00a', '\\x41\\x51\\x49\\x44'])
+  assert.deepEqual(['hello', '\\x00a', 'AQIz'].map(unambiguousBlob), ['hello', '\\x00a', '\\x41\\x51\\x49\\x7A'])
 })
 
 test('base64 in lines, or long and without padding, has two readings too', () => {
@@ -78,7 +78,8 @@ for (const [kind, text] of [
 }
 
 test('a text that does not have the chosen form is rejected whole', () => {
-  for (const text of ['414', '4g', '0x4']) assert.throws(() => BYTES_FORMS.hex(text), /hex digits/, text)
+  for (const text of ['414', '4g', '0x4', '410x42']) assert.throws(() => BYTES_FORMS.hex(text), /hex digits/, text)
+  for (const text of ['é', '\\x4', '\\n']) assert.throws(() => BYTES_FORMS.escaped(text), /escapes like \\xFF/, text)
   for (const text of ['QUJDR', 'QQ==x', '!QQ==', 'QQ===', 'Q=='])
     assert.throws(() => BYTES_FORMS.base64(text), /base64/, text)
 })

@@ -52,19 +52,20 @@ test("reads DuckDB's lists, maps and records, and PostgreSQL's arrays", () => {
     ],
     [String.raw`['it\'s', 'a\\b', 'x=y']`, listOf(TEXT), ["it's", 'a\\b', 'x=y']],
     ['[[1, NULL], [], [ 3]]', listOf(listOf(INTEGER)), [[1, null], [], [3]]],
-    ['[1.5, NULL]', listOf({ kind: 'double' }), [1.5, null]],
+    ['[1.209, NULL]', listOf({ kind: 'double' }), [1.209, null]],
     ["{a=1, 'b c:'=NULL}", mapOf(INTEGER), { a: 1, 'b c:': null }],
     ["{'ID': 7, 'tags': [x], 'note': NULL}", ORDER, { id: 7, tags: ['x'] }],
     ["{'id': NULL, 'tags': NULL, 'note': n}", ORDER, { id: null, tags: null, note: 'n' }],
-    [String.raw`{'extra': {"a": {"b": "}\"{"}}, 'id': 1}`, ORDER, { extra: { a: { b: '}"{' } }, id: 1 }],
+    [String.raw`{'extra': {"a": {"b": "}\""}}, 'id': 1}`, ORDER, { extra: { a: { b: '}"' } }, id: 1 }],
     ["[{'id': 1}, NULL, {}]", listOf(ORDER), [{ id: 1 }, null, {}]],
     [String.raw`{a=b],"b, \"c\"",NULL,"NULL","d",'e'}`, listOf(TEXT), ['a=b]', 'b, "c"', null, 'NULL', 'd', "'e'"]],
     ['{{"a"},{}}', listOf(listOf(TEXT)), [['a'], []]],
-    ['{1.5,2}', listOf({ kind: 'double' }), [1.5, 2]],
+    ['{1.209,2}', listOf({ kind: 'double' }), [1.209, 2]],
   ]
   for (const [text, type, expected] of cases) assert.deepEqual(read(text, type), expected, text)
   const bytes = listOf({ kind: 'text', isBytes: true })
-  assert.deepEqual(read(String.raw`['a\\xFF']`, bytes), read(String.raw`{"\\x61ff"}`, bytes))
+  for (const text of [String.raw`['a\\xFF', b]`, String.raw`{"\\x61ff",62}`])
+    assert.deepEqual(read(text, bytes), [Buffer.of(0x61, 0xff), Buffer.from('b')], text)
 })
 
 test('a mistake is rejected, and so are the notations of Python and NumPy', () => {
@@ -73,6 +74,7 @@ test('a mistake is rejected, and so are the notations of Python and NumPy', () =
     assert.throws(() => read(text, listOf(TEXT)), NOT_JSON, text)
   for (const kind of ['integer', 'number', 'decimal', 'float', 'double'] as const)
     assert.throws(() => read('[100 200]', listOf({ kind })), NOT_JSON, kind)
+  for (const text of ['[[a]]', '[{a=1}]']) assert.throws(() => read(text, listOf(TEXT)), NOT_JSON, text)
   assert.throws(() => read("{'id' 1}", ORDER), NOT_JSON)
   assert.throws(() => read("{'typo': 1}", ORDER), /has the member "typo", which its field lacks/)
   assert.throws(() => read('[x]', listOf(INTEGER)), /^Error: has a part that is not a number/)

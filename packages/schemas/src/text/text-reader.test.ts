@@ -52,7 +52,7 @@ test('an integer or a decimal is exact, or an error', () => {
   check({ kind: 'integer' }, { '10.00': '<10>', '-0': '<0>', '1.05': WHOLE, '1.50': WHOLE, '1e-50': WHOLE })
   check({ kind: 'integer' }, { '1.2E+11': LOST })
   check({ kind: 'decimal', scale: 2 }, { 12345: '12345', '1.25': '1.25', '0.250': '0.250', '0.251': /the 2 decimal/ })
-  check({ kind: 'decimal' }, { '0.251': '0.251', '1.2E+11': LOST })
+  check({ kind: 'decimal' }, { '0.251': '0.251', '1.2E+11': LOST, '1e-40': `0.${'0'.repeat(39)}1` })
   check({ kind: 'number' }, { '1.2E+11': '<120000000000>', '9e99': /out of range/ })
   check({ kind: 'number' }, { '1.209,5': '<1209.5>' }, { decimal: 'comma' })
   const points: string[] = []
@@ -60,12 +60,20 @@ test('an integer or a decimal is exact, or an error', () => {
   assert.deepEqual(points, ['assumed', 'proven'])
 })
 
+test('a number with the other decimal mark is told from text that is no number', () => {
+  check({ kind: 'number' }, { '1,5': /add --decimal comma/, x: /like -1209\.49/ })
+  check({ kind: 'number' }, { '1.5': /not a number with a decimal comma/, x: /like -1209,49/ }, { decimal: 'comma' })
+})
+
 test('a floating-point number may be rounded, unless it is whole, and is never lost', () => {
   const FIT = /does not fit/
   const same = (...texts: string[]) => Object.fromEntries(texts.map((text) => [text, `<${text}>`]))
   const words = { nan: 'NaN', '-NaN': 'NaN', '+Inf': 'Infinity', infinity: 'Infinity', '-inf': '-Infinity' }
   check({ kind: 'double' }, { ...words, info: /not a number/, xinf: /not a number/, '1e309': FIT, '1e-400': FIT })
-  check({ kind: 'double' }, { '9007199254740993': FIT, '-9007199254740993': FIT, '90071992547409931000': FIT })
+  check(
+    { kind: 'double' },
+    { '9007199254740993': FIT, '-9007199254740993': FIT, '90071992547409931000': FIT, '0.1e-400': FIT },
+  )
   check({ kind: 'double' }, same('0', '0e-50', '-9007199254740992', `1${'0'.repeat(23)}`, '0.12345678901234567891'))
   check({ kind: 'double' }, same('18446744073709551616', '18446744073709552000', '16777217', '1e-50'))
   check({ kind: 'float' }, { ...same('16777216', '9999999', '16777217.5'), 16777217: FIT, '1e-50': FIT, '1e50': FIT })
