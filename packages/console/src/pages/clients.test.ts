@@ -60,7 +60,15 @@ const rowsOf = (page: Page) =>
 
 test('each way in which a client writes or reads has a row, and so has its last error', async (t) => {
   using page = await rendered(t, h(ClientsPage, {}), { api: { clients: FLEET } })
-  assert.deepEqual(page.texts('h1, th'), ['Clients', english.clientId, 'User', 'Does', 'Topics', 'Rate', 'Last seen'])
+  assert.deepEqual(page.texts('.page > .title h1, .clients th'), [
+    'Clients',
+    english.clientId,
+    'User',
+    'Does',
+    'Topics',
+    'Rate',
+    'Last seen',
+  ])
   assert.deepEqual(rowsOf(page), [
     'shop rdkafka 2.3|bob 10.0.0.7|writes, acks=all, idempotent, throttled|a, b, c|2\u00a0KiB/s|now',
     'shop rdkafka 2.3|bob 10.0.0.7|writes, acks=all, transactional|a, b, c and 2 more|–|1 minute ago',
@@ -70,6 +78,16 @@ test('each way in which a client writes or reads has a row, and so has its last 
     '–|ann ::1|gets DENIED|–|–|40 seconds ago',
     'zed|ann ::1|gets TOO_LARGE|z|–|50 seconds ago',
   ])
+  assert.equal(document.title, 'Clients · Ottla')
+  assert.deepEqual(page.texts('tbody tr:last-child :is(bdi, small.dim, span.nothing)'), [
+    'zed',
+    'ann',
+    '::1',
+    'gets TOO_LARGE',
+    '–',
+  ])
+  const flexible = page.texts('th').filter((_, index) => !page.all('col')[index]!.style.width)
+  assert.deepEqual(flexible, [english.clientId, 'Does'])
   assert.deepEqual(page.texts('.status.bad'), ['gets DENIED', 'gets TOO_LARGE'])
   assert.deepEqual(page.texts('.caution, .status.warning, .failure, p.dim.note'), [COMPLETE])
   assert.equal(page.find('td a').getAttribute('href'), 'topics/a?tab=clients')
@@ -110,7 +128,7 @@ test('the filter searches every name of a row, in any case, also those that its 
   }
   for (const [filter, count] of Object.entries(counts)) {
     using page = await rendered(t, h(ClientsPage, {}), { api: { clients: FLEET }, query: `filter=${filter}` })
-    assert.deepEqual([rowsOf(page).length, page.find('input').getAttribute('value')], [count, filter])
+    assert.deepEqual([rowsOf(page).length, page.find('.bar input').getAttribute('value')], [count, filter])
     if (count === 0) assert.deepEqual(page.texts('.empty'), [english.aclForm.noMatch])
   }
 })
@@ -184,7 +202,7 @@ test('the dialog that deletes a topic names its latest producers, or says why it
   const shown = async (list: unknown, api = {}) => {
     using page = await rendered(t, h(RecentProducers, { topic: 'a' }), { api: { 'clients?topic=a': list, ...api } })
     assert.equal(page.all('ul').length, Math.min(page.all('li').length, 1))
-    return page.texts('p, li')
+    return page.texts('p.dim, .producers :is(p, li)')
   }
   const producers = [3, 1, 2, 6, 5, 4].map((i) =>
     client(`p${i}`, { activities: [activity({ lastSeenMs: ago(i + 1) })] }),
@@ -204,4 +222,17 @@ test('the dialog that deletes a topic names its latest producers, or says why it
   assert.deepEqual(await shown(undefined), [`${T.producersUnknown} No clients?topic=a`])
   assert.match((await shown(FLEET, { [PERMISSION]: DENIED })).join(), /^Could not check .* Describe/)
   assert.deepEqual(await shown(FLEET, { [PERMISSION]: PENDING }), [english.loading])
+})
+
+test('the dialog that deletes a topic trusts no earlier list, and asks for none without the permission', async (t) => {
+  const path = 'clients?topic=a'
+  {
+    using page = await rendered(t, h(RecentProducers, { topic: 'a' }), {
+      api: { [path]: PENDING },
+      earlier: { [path]: listOf([]) },
+    })
+    assert.deepEqual(page.texts('p'), [english.loading])
+  }
+  using page = await rendered(t, h(RecentProducers, { topic: 'a' }), { api: { [PERMISSION]: DENIED } })
+  assert.deepEqual(page.requested, [PERMISSION])
 })

@@ -14,7 +14,7 @@ for (const [security, expected] of [
     { tls: true, clientCertificate: false, mechanism: 'SCRAM-SHA-512' },
     {
       shell: /security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n.*ScramLoginModule/,
-      java: /"SASL_SSL".*username=\\"USER\\"/s,
+      java: /^var consumer.*"SASL_SSL".*username=\\"USER\\" password=\\"PASSWORD\\"/s,
       python: /"sasl.mechanism": "SCRAM-SHA-512",\n {4}"sasl.username"/,
       node: /ssl: true,\n {2}sasl: \{ mechanism: 'scram-sha-512'/,
     },

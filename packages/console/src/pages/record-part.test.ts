@@ -36,7 +36,8 @@ async function dialog(t: TestContext, api = {}, record?: object) {
     choose: (title: string, form: string) => page.fire(formsOf(title).querySelector(`[value=${form}]`)!, 'change'),
     options: (label: string) =>
       page.all(`[aria-label="${label}"] option`).map((one) => `${one.getAttribute('value') ?? ''}:${one.textContent}`),
-    hints: () => page.texts('.draft p'),
+    hints: () => page.texts('.draft :is(p.dim, .caution)'),
+    chosen: () => page.all('.schema-choice select').map((select) => select.getAttribute('value') ?? ''),
     rows: () => page.all('textarea').map((area) => Number(area.getAttribute('rows'))),
     isReady: () => !page.find('[type=submit]').hasAttribute('disabled'),
     async send() {
@@ -81,10 +82,22 @@ test("a topic's schema is the default, with its sample, and text gets a warning"
   assert.deepEqual(page.options('Value subject'), ['t-value:t-value', 'proto:proto'])
   assert.deepEqual(page.options('Value version'), [':Latest version', '2:2', '1:1'])
   assert.deepEqual([page.isReady(), page.all('select').length, page.all('[type=checkbox]').length], [true, 2, 0])
+  assert.deepEqual(page.texts('.draft header > span, .schema-choice label > :first-child'), [
+    'Key',
+    'Value',
+    T.subject,
+    T.versionLabel,
+  ])
+  assert.deepEqual([page.chosen(), page.find('textarea').spellcheck], [['t-value', ''], false])
   await page.enter('Value version', '1')
+  assert.deepEqual(page.chosen(), ['t-value', '1'])
   assert.deepEqual([page.hints()[1], page.rows()], ['The JSON is encoded with version 1 of t-value (schema 4).', [14]])
   await page.enter('Value version', '')
   await page.enter('Value', 'typed')
+  assert.deepEqual(
+    [page.hints()[1], page.texts('.draft button.quiet[type=button]')],
+    [`${latest} ${T.useSample}`, [T.useSample]],
+  )
   await page.press(T.useSample)
   const encoded = { key: null, value: { text: '{\n"a":0\n}' }, encode: ['value'] }
   assert.deepEqual(await page.send(), { ...encoded, valueSchema: { subject: 't-value' } })
@@ -100,7 +113,7 @@ test('a key can have a Protobuf message of any subject, which another version ke
   await page.choose('Value', 'null')
   await page.choose('Key', 'schema')
   assert.deepEqual([page.isReady(), page.options('Key subject')[0]], [false, `:${T.chooseSubject}`])
-  assert.deepEqual([page.hints(), page.all('select').length], [[T.tombstoneExplained], 1])
+  assert.deepEqual([page.hints(), page.chosen()], [[T.tombstoneExplained], ['']])
   await page.enter('Key subject', 'proto')
   assert.deepEqual([page.isReady(), page.options('Key message')], [true, ['A:A', 'B:B']])
   await page.enter('Key message', 'B')
@@ -132,6 +145,13 @@ test('nothing is sent before the subjects and the sample are known, or have fail
   }
 })
 
+test('text does not wait for a sample, and starts empty', async (t) => {
+  using page = await dialog(t, { 'subjects/t-value/sample?': PENDING })
+  assert.deepEqual([page.isReady(), page.find('textarea').value], [false, ''])
+  await page.choose('Value', 'text')
+  assert.equal(page.isReady(), true)
+})
+
 test('a resent record keeps its bytes, schema, headers and partition, until the user changes them', async (t) => {
   const record = { partition: 3, key: KEY, value: DECODED, headers: [{ name: '', value: KEY }] }
   const same = { partition: 3, key: { text: 'k' }, headers: [{ name: '', value: { text: 'k' } }] }
@@ -139,6 +159,10 @@ test('a resent record keeps its bytes, schema, headers and partition, until the 
     using page = await dialog(t, { subjects: PENDING }, record)
     assert.deepEqual([page.isReady(), page.hints()], [true, [T.sentWithOwnSchema(7, 'B')]])
     assert.deepEqual([page.options('Value subject'), page.all('select').length], [[`:${T.schemaAsBefore}`], 2])
+    assert.deepEqual(
+      [page.forms('Value')[0], page.requested.filter((path) => path.startsWith('subjects/'))],
+      ['Schema', []],
+    )
     await page.fire(page.find('[type=checkbox]'), 'change')
     assert.deepEqual(page.texts('.caution'), [T.protobufJsonOfOriginal])
     assert.deepEqual(await page.send(), { ...same, value: { base64: 'AAE=' } })

@@ -10,6 +10,7 @@ import { setImmediate } from 'node:timers/promises'
 import { parseHTML } from 'linkedom'
 import { type ComponentChild, h, render } from 'preact'
 import { act } from 'preact/test-utils'
+import type { ClusterOverview } from '../../api.ts'
 import { ConsoleContext, type ConsoleState } from '../console-context.ts'
 import { Format } from '../format.ts'
 import { english, type Texts } from '../texts-en.ts'
@@ -21,22 +22,31 @@ export const PENDING = Promise.withResolvers().promise
 export interface PageOptions {
   /** The JSON, or the Response, of each path with its query. Permissions are granted, and other paths are missing. */
   readonly api: Readonly<Record<string, unknown>>
+  /** The responses that earlier pages have received. */
+  readonly earlier?: Readonly<Record<string, unknown>>
   readonly texts?: Texts
+  readonly cluster?: Partial<ClusterOverview>
+  /** The path of the page, for `App`. */
+  readonly path?: string
   readonly query?: string
 }
 
-export async function rendered(t: TestContext, part: ComponentChild, { api, texts = english, query }: PageOptions) {
+export async function rendered(t: TestContext, part: ComponentChild, options: PageOptions) {
+  const { api, texts = english, query } = options
   const { document, Event, HTMLElement } = parseHTML(
     '<html><head><base href="http://console/"></head><body></body></html>',
   )
-  const globals = { document, window: { addEventListener() {}, removeEventListener() {} } }
+  const location = new URL(`http://console/${options.path ?? ''}?${query ?? ''}`)
+  const globals = { document, location, window: { addEventListener() {}, removeEventListener() {} } }
   const sent: { path: string; body: unknown }[] = []
+  const requested: string[] = []
   const notices: string[] = []
   Object.assign(HTMLElement.prototype, { showModal() {} })
   Object.assign(globalThis, globals)
   t.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: NOW_MS })
   t.mock.method(globalThis, 'fetch', async (url: URL, { body }: RequestInit) => {
     const path = url.href.replace('http://console/api/v1/', '')
+    requested.push(path)
     if (typeof body === 'string') sent.push({ path, body: JSON.parse(body) })
     const fallback = path.startsWith('permissions') ? [] : Response.json({ message: `No ${path}` }, { status: 404 })
     const answer = await (api[path] ?? fallback)
@@ -46,11 +56,11 @@ export async function rendered(t: TestContext, part: ComponentChild, { api, text
     t: texts,
     format: new Format({ language: 'en', isUtc: true }),
     route: { path: [], query: new URLSearchParams(query) },
-    cluster: null,
+    cluster: (options.cluster ?? null) as ClusterOverview | null,
     isOld: false,
     go() {},
     notify: (text) => notices.push(text),
-    responses: new Map(),
+    responses: new Map(Object.entries(options.earlier ?? {})),
   }
   /** A response can cause another request, as a permission does. */
   const settled = async (action: () => void): Promise<void> => {
@@ -68,6 +78,7 @@ export async function rendered(t: TestContext, part: ComponentChild, { api, text
   t.after(() => (globalThis.document === document ? close() : undefined))
   await settled(() => render(h(ConsoleContext, { value: state }, part), document.body))
   return {
+    requested,
     sent,
     notices,
     all,
