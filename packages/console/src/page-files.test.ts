@@ -13,6 +13,22 @@ test('a page loads its assets behind a proxy with any path prefix', () => {
   assert.equal(baseOf('/groups/a%2Fb'), '../')
 })
 
+test('each section has a page, and any other path is missing', () => {
+  for (const path of ['/', '/topics/orders', '/groups', '/clients', '/schemas', '/brokers/1', '/access', '/audit'])
+    assert.equal(files.find(path)!.isMissing, false, path)
+  assert.equal(files.find('/client')!.isMissing, true)
+})
+
+test('only the imports of known packages are rewritten, and only in modules', () => {
+  const source = `import "preact";import"preact";import{h}from'preact';export * from  'preact/hooks';import 'other'`
+  const served = (name: string) => new PageFiles({ readFile: () => Buffer.from(source) }).find(`/assets/${name}`)!.body
+  assert.equal(
+    served('a.mjs'),
+    `import "./preact.mjs";import"./preact.mjs";import{h}from'./preact.mjs';export * from  './hooks.mjs';import 'other'`,
+  )
+  assert.equal(served('a.css'), source)
+})
+
 test('serves modules as JavaScript, with package names rewritten to URLs', () => {
   const main = files.find('/assets/main.ts')!
   assert.equal(main.contentType, 'text/javascript; charset=utf-8')

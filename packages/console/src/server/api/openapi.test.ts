@@ -91,6 +91,11 @@ test('the OpenAPI document contains every route and every referenced type', () =
   const statusesOf = (one: Schema | undefined): string[] => Object.keys(one!['responses'] as object)
   assert.deepEqual(statusesOf(paths['/openapi.json']!['get']), ['200', 'default'])
   assert.deepEqual(statusesOf(paths['/topics/{name}']!['delete']), ['204', 'default'])
+  const parametersOf = (path: string) => (paths[path]!['get']!['parameters'] as Schema[]).map((one) => one['name'])
+  assert.deepEqual(['/clients', '/subjects/{name}/sample'].map(parametersOf), [
+    ['topic'],
+    ['name', 'version', 'message'],
+  ])
   for (const [, name] of text.matchAll(/#\/components\/schemas\/(\w+)/g))
     assert.ok(name! in components.schemas, `${name}`)
 })

@@ -6,7 +6,7 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { type MaskRules, RecordReader, Schemas } from '@ottla/insight/records'
-import type { Content, RecordLine, RecordRow } from '../../api.ts'
+import type { Content, RecordLine, RecordRow, SchemaSample } from '../../api.ts'
 import { canSendAgain } from '../../pages/send-record.ts'
 import { TestConsole } from '../../testing/console-fixture.ts'
 
@@ -33,7 +33,9 @@ const SCHEMAS: Readonly<Record<string, object>> = {
   ],
   '/schemas/ids/5': USERS,
   '/schemas/ids/6': FILES,
-  '/subjects/files/versions/2': { ...FILES, id: 6 },
+  '/subjects/files/versions/2': { ...FILES, id: 6, version: 2 },
+  '/subjects/files/versions/latest': { ...FILES, id: 7, version: 3 },
+  '/subjects/days/versions/latest': { schema: '{"type":"int","logicalType":"date"}', id: 8, version: 1 },
   '/schemas/ids/3': { schemaType: 'JSON', schema: '{"type":"object"}' },
   '/subjects/t-value/versions/latest': { ...ORDER, id: 4 },
   '/schemas/ids/4': ORDER,
@@ -220,6 +222,7 @@ test('a record names its schema and message, and is sent with the chosen ones', 
     [{ valueSchema: { id: 1, version: 1 } }, /^400 .*only one of/],
     [{ valueSchema: { guid: '../ids/1' } }, /^400 .*not a GUID/],
     [{ keySchema: { id: 1 } }, /^400 .*keySchema.* needs/],
+    [{ valueSchema: { id: 1 }, encode: [] }, /^400 .*valueSchema.* needs/],
     [{ protobufJson: 'yes' }, /^400 .*true or false/],
   ] as const) {
     const { status, text } = await send('{}', more)
@@ -235,6 +238,18 @@ test('a record names its schema and message, and is sent with the chosen ones', 
       [6, 'File', '{"digest":"AQID"}'],
     ],
   )
+})
+
+test("a subject's sample has the chosen version and message, and the present time", async () => {
+  await using one = await open([])
+  const sample = (subject: string, query = '') => one.console.get<SchemaSample>(`/subjects/${subject}/sample?${query}`)
+  const file = { type: 'PROTOBUF', messages: ['A', 'File'] }
+  assert.deepEqual(await sample('files'), { ...file, version: 3, id: 7, message: 'A', text: '{}' })
+  const chosen = await sample('files', 'version=2&message=File')
+  assert.deepEqual(chosen, { ...file, version: 2, id: 6, message: 'File', text: '{\n  "digest": ""\n}' })
+  assert.match((await sample('days')).text, /^"2\d{3}-/)
+  await assert.rejects(sample('files', 'message=Typo'), /400: .*Cannot generate a sample: .*Typo/)
+  await assert.rejects(sample('files', 'version=x'), /400: .*version must be/)
 })
 
 test('with masks, JSON can be resent only if its text is all of its bytes', async () => {
