@@ -169,8 +169,8 @@ class Compiler {
       to.zigzag(index)
       writers[index]!(to, isNamed ? value[key!] : value)
     }
-    const only = type.branches.findIndex(({ kind }) => kind !== 'null')
-    if (hasNames || only < 0 || type.branches.findLastIndex(({ kind }) => kind !== 'null') > only) return write
+    const [only, ...others] = type.branches.flatMap(({ kind }, index) => (kind === 'null' ? [] : [index]))
+    if (only === undefined || others.length > 0) return write
     // An optional value has only one possible branch, so it needs no test unless it turns out not to match.
     return (to, value) => {
       if (value === null || value === undefined) return write(to, value)
