@@ -28,6 +28,7 @@ test('the page lists the chosen kind of events, or else the notable ones, with t
       page.all('option').map((option) => option.getAttribute('value') ?? ''),
       ['', 'change', 'access', 'denial', 'login', 'all'],
     )
+    assert.ok(!page.texts('option').includes(''))
   }
 })
 

@@ -37,7 +37,7 @@ async function dialog(t: TestContext, api = {}, record?: object) {
     options: (label: string) =>
       page.all(`[aria-label="${label}"] option`).map((one) => `${one.getAttribute('value') ?? ''}:${one.textContent}`),
     hints: () => page.texts('.draft :is(p.dim, .caution)'),
-    chosen: () => page.all('.schema-choice select').map((select) => select.getAttribute('value') ?? ''),
+    chosen: () => page.all('.schema-choice select').map((select) => select.value ?? select.getAttribute('value')),
     rows: () => page.all('textarea').map((area) => Number(area.getAttribute('rows'))),
     isReady: () => !page.find('[type=submit]').hasAttribute('disabled'),
     async send() {

@@ -46,6 +46,7 @@ test("the schema is the latest of the topic's subject, unless a version, an id o
   assert.equal(await idOf({}, { part: 'key' }), 2)
   assert.equal(await idOf({ valueSchema: { subject: 'other', version: 3 }, protobufJson: true }), 3)
   assert.equal(await idOf({ valueSchema: { id: 4 } }), 4)
+  assert.equal(await idOf({ valueSchema: { id: 6, message: 'File' } }, { json: '{}' }), 6)
   assert.equal(await idOf({ valueSchema: { guid: GUID } }), 5)
   assert.equal(await idOf({ valueSchema: { guid: GUID, subject: ':.eu:a-value' } }), 4)
 })
