@@ -145,6 +145,12 @@ test('nothing is sent before the subjects and the sample are known, or have fail
   }
 })
 
+test('a value waits for its subject if the topic has none', async (t) => {
+  using page = await dialog(t, { subjects: [{ name: 'proto' }] })
+  await page.choose('Value', 'schema')
+  assert.deepEqual([page.isReady(), page.chosen(), page.texts('pre')], [false, [''], []])
+})
+
 test('text does not wait for a sample, and starts empty', async (t) => {
   using page = await dialog(t, { 'subjects/t-value/sample?': PENDING })
   assert.deepEqual([page.isReady(), page.find('textarea').value], [false, ''])
