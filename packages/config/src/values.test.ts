@@ -27,6 +27,8 @@ const CASES: readonly (readonly [
   [BROKER_KEYS, 'log.cleaner.io.max.bytes.per.second', ['1.7976931348623157E308', '10'], ['fast']],
   [BROKER_KEYS, 'http.trusted.proxies', ['', '10.0.0.5, 10.1.0.0/16', '::1'], ['proxy', '10.0.0.5,x', '10.0.0.0/33']],
   [BROKER_KEYS, 'audit.access.topics', ['', '*', 'orders,pay.eu-*'], ['*-dlq', 'a*b', 'orders,a b', '/a']],
+  [BROKER_KEYS, 'audit.access.interval.ms', ['1000'], ['999']],
+  [BROKER_KEYS, 'sasl.oauthbearer.jwks.gate.enable', ['false'], ['off']],
   [BROKER_KEYS, 'controller.quorum.voters', ['', '1@a:9093,2@b:9093'], ['a:9093']],
   [BROKER_KEYS, 'controller.quorum.bootstrap.servers', ['', 'a:9093'], ['a']],
   [
