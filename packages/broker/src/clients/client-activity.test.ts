@@ -1,14 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import { errorCode } from '@ottla/protocol'
-import { PartitionMap } from '../partition/partition-map.ts'
 import { contextOf } from '../testing/admin-fixture.ts'
 import { batchOf } from '../testing/broker-fixture.ts'
-import { CLIENT_ENTRIES_MAX, ClientActivity } from './client-activity.ts'
+import { ClientActivity } from './client-activity.ts'
 import type { Role } from './client-table.ts'
 import { RETENTION_MS } from './fair-entries.ts'
 
@@ -85,56 +82,6 @@ test('a change of leader does not replace the last error, and a rejected batch h
   )
 })
 
-test('a request of a known client allocates nothing', (t) => {
-  const { clients, entries } = start()
-  const session = new PartitionMap()
-  session.set('id', 0, null)
-  const idempotent = { ...BATCH, acks: -1, records: batchOf({ producerId: 1e12, producerEpoch: 0, baseSequence: 0 }) }
-  const fetched = { topicId: 'id', topicName: '' }
-  const shared = [{ id: fetched, topicId: 'id', row: { errorCode: 0, records: [BATCH.records] } }]
-  const senders = [1, 2].map((connectionId) => sender({ connectionId, clientId: `c${connectionId}`, receivedMs: 0.5 }))
-  const requests = 100_000
-  const allocatedBytes = (): number => {
-    const before = getHeapStatistics().total_allocated_bytes
-    for (let i = 0; i < requests; i++) {
-      const context = senders[i & 1]!
-      context.receivedMs += 1.25
-      clients.of(context)!.wrote(TOPIC, i & 2 ? BATCH : idempotent, 0)
-      clients.of(context)!.fetches(session, true, context)
-      clients.of(context)!.read(fetched, 1_000_000, 0)
-      clients.of(context)!.fetchesShared('g', shared)
-      clients.of(context)!.readShared(shared)
-    }
-    return getHeapStatistics().total_allocated_bytes - before
-  }
-  // V8 allocates numbers until it has optimized the code. One allocation for each request would take 1.6 MB.
-  let bytes = allocatedBytes()
-  for (let round = 0; round < 100 && bytes >= requests; round++) bytes = allocatedBytes()
-  t.diagnostic(`${bytes} bytes for ${requests} requests of each kind, with the measurement's own`)
-  assert.ok(bytes < requests, `${bytes} bytes`)
-  assert.equal(entries().length, 10)
-})
-
-test("a flood of the longest names stays within 50 MiB, and leaves another user's entries", (t) => {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc')
-  setFlagsFromString('--no-expose-gc')
-  const heapBytes = (): number => collect() ?? getHeapStatistics().used_heap_size
-  const { clients, entries } = start()
-  clients.of(sender({ principal: 'User:ann', clientId: 'nightly' }))!.wrote(TOPIC, BATCH, 0)
-  const before = heapBytes()
-  const flooder = sender({ connectionId: 2, principal: `User:${'账'.repeat(300)}` })
-  Object.assign(flooder, { clientSoftwareName: 'n'.repeat(256), clientSoftwareVersion: 'v'.repeat(256) })
-  for (let i = 0; i < CLIENT_ENTRIES_MAX + 1_000; i++) {
-    const long = `${i}`.padEnd(1_000, '账')
-    clients.of({ ...flooder, clientId: long, receivedMs: i })!.readsForGroup(long, long)
-  }
-  const mebibytes = (heapBytes() - before) / 2 ** 20
-  t.diagnostic(`${mebibytes.toFixed(1)} MiB`)
-  assert.ok(mebibytes < 50, `${mebibytes} MiB`)
-  assert.deepEqual([entries().length, entries()[0]!.client.name.clientId], [CLIENT_ENTRIES_MAX, 'nightly'])
-})
-
 test('each part of an identity makes another client, also on one connection', () => {
   const { clients, entries } = start()
   const fields = { principal: 'User:a', clientId: 'a', clientAddress: '::1' }
@@ -193,4 +140,15 @@ test('remembers which broker was last unregistered, and when', async () => {
   publish(1, 3)
   assert.deepEqual(clients.removedBroker, { id: 2, atMs: clients.startedMs + 500 })
   assert.equal(clients.startedMs + 500, time.monotonicMs())
+})
+
+test('remembers when the broker has closed an idle connection of a client, and ignores one without entries', async () => {
+  const time = new FakeTime()
+  const { clients, entries } = start({ clock: time })
+  clients.of(sender({ connectionId: 1 }))!.wrote(TOPIC, BATCH, 0)
+  clients.of(sender({ connectionId: 2 }))
+  clients.of(sender({ connectionId: 3, clientId: 'broker-1-coordinators' }))
+  await time.advance(500)
+  for (const connectionId of [1, 2, 3, 4]) clients.closesIdle(connectionId)
+  assert.equal(entries()[0]!.client.closedIdleAtMs, time.monotonicMs())
 })

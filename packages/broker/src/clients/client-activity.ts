@@ -57,7 +57,7 @@ export class ClientActivity implements SharedActivity {
   removedBroker: { readonly id: number; readonly atMs: number } | null = null
   readonly #options: ClientActivityOptions
   readonly #connections = new Map<number, Connection>()
-  #brokers: MetadataImage['brokers'] | null = null
+  #brokers: MetadataImage['brokers'] = new Map()
 
   constructor(options: ClientActivityOptions) {
     this.#options = options
@@ -81,8 +81,7 @@ export class ClientActivity implements SharedActivity {
   }
 
   publish({ brokers }: Pick<MetadataImage, 'brokers'>): void {
-    if (brokers === this.#brokers) return
-    for (const id of this.#brokers?.keys() ?? []) {
+    for (const id of this.#brokers.keys()) {
       if (!brokers.has(id)) this.removedBroker = { id, atMs: this.#options.clock.monotonicMs() }
     }
     this.#brokers = brokers
@@ -101,7 +100,7 @@ export class ClientActivity implements SharedActivity {
       return connection
     }
     const previous = this.#connections.get(connectionId)
-    if (previous === undefined) closed.addEventListener('abort', () => this.#close(connectionId), { once: true })
+    if (previous === undefined) closed.addEventListener('abort', () => this.#close(connectionId))
     else previous.activity?.close()
     this.#connections.set(connectionId, connection)
     return connection

@@ -70,3 +70,9 @@ test('a rate follows a steady client from its first seconds, and falls to 0 with
   at(75_000).add(1500)
   assert.equal(entry.bytesPerSecond(75_000), 100)
 })
+
+test('a long poll that ends after a later request does not make its entry older', () => {
+  const table = new ClientTable(1)
+  const at = (nowMs: number) => table.findOrAdd(nameOf('ann', 'a'), { role: READ, topic: 't', nowMs }).lastMs
+  assert.deepEqual([100, 900, 400].map(at), [100, 900, 900])
+})

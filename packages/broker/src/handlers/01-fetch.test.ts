@@ -5,6 +5,7 @@ import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { DescribeClients } from '@ottla/protocol/apis/10070-describe-clients.ts'
 import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import {
   BrokerFixture,
@@ -374,4 +375,15 @@ test('an unresponsive object store does not starve a local partition whose batch
   } finally {
     store.resolve()
   }
+})
+
+test('a consumer of an idle topic stays in the list of clients, although its responses omit the topic', async () => {
+  await using opened = await open()
+  const { fixture, client } = opened
+  const { sessionId } = await client.request(Fetch, 12, fetchRequest({ sessionEpoch: 0 }))
+  await fixture.time.run(30_000)
+  const { responses } = await client.request(Fetch, 12, { ...fetchRequest({ sessionId, sessionEpoch: 1 }), topics: [] })
+  const { entries } = await client.request(DescribeClients, 0, {})
+  assert.deepEqual(responses, [])
+  assert.partialDeepStrictEqual(entries, [{ kind: 'read', topic: 't', firstAgeMs: 30_000, lastAgeMs: 0 }])
 })

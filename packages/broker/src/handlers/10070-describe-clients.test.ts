@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
 import { RETENTION_MS } from '../clients/fair-entries.ts'
-import { contextOf, type Denied } from '../testing/admin-fixture.ts'
+import { call, contextOf, type Denied } from '../testing/admin-fixture.ts'
 import { batchOf } from '../testing/broker-fixture.ts'
 import { IMAGE, LOGS, ORDERS, recordedClients, sender } from '../testing/client-activity-fixture.ts'
 import { describeClients } from './10070-describe-clients.ts'
@@ -64,16 +64,34 @@ test('a caller gets the topics that it asks for and may describe, and the errors
   for (const topic of ['orders', 'logs', '']) activity().failed('Fetch', topic, 3)
   const shown = async (request: object, ...denied: Denied) => {
     const page = await describe(request, denied)
-    return page.errorCode || [page.entries!.map(({ topic }) => topic).join(), page.hasHiddenTopics]
+    return page.errorCode || [page.entries!.map(({ topic }) => topic || 'none').join(), page.hasHiddenTopics]
   }
-  assert.deepEqual(await shown({ topic: 'logs' }, ['describe', 'topic', 'orders']), ['logs,', false])
-  assert.deepEqual(await shown({}, ['describe', 'topic', 'orders']), ['logs,', true])
+  assert.deepEqual(await shown({ topic: 'logs' }, ['describe', 'topic', 'orders']), ['logs,none', false])
+  assert.deepEqual(await shown({}, ['describe', 'topic', 'orders']), ['logs,none', true])
   assert.deepEqual(await shown({}, ...['orders', 'logs', ''].map((name) => ['describe', 'topic', name] as const)), [
-    '',
+    'none',
     true,
   ])
   assert.equal(await shown({ topic: 'logs' }, ['describe', 'topic', 'logs']), errorCode('TOPIC_AUTHORIZATION_FAILED'))
   assert.equal(await shown({}, ['describe', 'cluster', 'kafka-cluster']), errorCode('CLUSTER_AUTHORIZATION_FAILED'))
+})
+
+test('a caller that may describe only one topic can ask for all, and gets that one', async () => {
+  const { time, clients, activity } = start()
+  for (const topic of ['orders', 'logs']) activity().failed('Fetch', topic, 3)
+  const authorize = (_: string, type: string, name: string) => type === 'cluster' || name === 'logs'
+  const served = describeClients({ clients, clock: time, image: () => IMAGE })
+  const { entries, hasHiddenTopics } = await call(served, { version: 0, request: {}, client: { authorize } })
+  assert.deepEqual([entries.map(({ topic }) => topic), hasHiddenTopics], [['logs'], true])
+})
+
+test('an entry is listed until its retention has passed', async () => {
+  const { time, describe, activity } = start()
+  activity().failed('Fetch', 'orders', 3)
+  await time.advance(RETENTION_MS)
+  assert.equal((await describe()).entries!.length, 1)
+  await time.advance(1)
+  assert.deepEqual((await describe()).entries, [])
 })
 
 test('pages have each entry once, and report an eviction and an unregistered broker', async () => {

@@ -484,3 +484,11 @@ test('the outcome of an acknowledgement is reported for its own topic and partit
     'unknown 0 UNKNOWN_TOPIC_ID',
   ])
 })
+
+test('the list of clients has the group of a share consumer, and the bytes that it has received', async () => {
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 3 })
+  await fixture.consumer('a').fetch()
+  const [read, group] = fixture.clients.table.after(0, { nowMs: 0 })
+  assert.deepEqual([read!.role, read!.bytes > 0, group!.role], [{ kind: 'share-read' }, true, 'g'])
+})

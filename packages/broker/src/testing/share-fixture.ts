@@ -53,6 +53,7 @@ export class ShareFixture {
   readonly denied: Denied[number][] = []
   /** The offsets below which records were to be deleted. */
   readonly deletions: number[] = []
+  readonly clients: ClientActivity
   /** The only partition of the topic `dlq.t`. */
   letters: PartitionFixture | null = null
   /** A hook that is awaited whenever the broker catches up with the metadata store. */
@@ -81,6 +82,7 @@ export class ShareFixture {
     } as MetadataImage
     const config = brokerConfig(settings)
     const ports = { clock: time, timers: time, image: () => this.#image, config: () => config }
+    this.clients = new ClientActivity(ports)
     const partitions = {
       find: (topicId: string, index: number) =>
         index > 0 ? undefined : topicId === TOPIC ? this.source.partition : this.letters?.partition,
@@ -104,7 +106,7 @@ export class ShareFixture {
     const parts = {
       ...ports,
       shareDelivery: this.shares,
-      clients: new ClientActivity(ports),
+      clients: this.clients,
       replyBytes: this.replyBytes,
       quotas: new ClientQuotas({ windows: () => ({ windows: 11, windowMs: 1000 }) }),
       partitions,
