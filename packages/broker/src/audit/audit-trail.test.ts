@@ -21,6 +21,8 @@ function deletion(name: string, outcome: Pick<Action, 'status' | 'code'> = { sta
   return { operation: 'DeleteTopics', activity: 'delete', resource: { type: 'topic', name }, ...outcome }
 }
 
+const reading = (name: string): Action => ({ ...deletion(name), operation: 'Fetch', activity: 'read' })
+
 class Cluster {
   readonly time = new FakeTime({ wallMs: 1_700_000_000_000 })
   readonly health = new TaskHealth(this.time)
@@ -206,12 +208,52 @@ for (const method of ['accessed', 'accessedInConsole'] as const) {
   test(`a flood of reads displaces no denied change: ${method}`, async () => {
     const cluster = new Cluster()
     const trail = await cluster.start(1, 20_000)
-    for (let i = 0; i < 500; i++) trail[method](ANN, { ...deletion(`t${i}`), operation: 'Fetch', activity: 'read' })
+    for (let i = 0; i < 500; i++) trail[method](ANN, reading(`t${i}`))
     trail.failed(ANN, deletion('attempted', { status: 'failure' }))
     await cluster.run(0)
     assert.deepEqual(cluster.lines.slice(-2), ['User:ann DeleteTopics topic attempted Failure', 'Gap EVENTS_LOST'])
   })
+
+  test(`a flood of logins displaces no read: ${method}`, async () => {
+    const cluster = new Cluster()
+    const trail = await cluster.start(1, 20_000)
+    for (let i = 0; i < 100; i++) trail.login({ ...ANN, principal: `User:${i}` }, { mechanism: 'PLAIN', failure: null })
+    trail[method](ANN, reading('a'))
+    await cluster.run(0)
+    assert.deepEqual(cluster.lines.slice(-2), ['User:ann Fetch topic a Success', 'Gap EVENTS_LOST'])
+  })
 }
+
+test('repeated reads in the console are counted, and those beyond the limit are a gap that names the console', async () => {
+  const cluster = new Cluster()
+  const trail = await cluster.start(1)
+  for (const name of 'aaab') trail.accessedInConsole(ANN, reading(name))
+  await cluster.run(INTERVAL_MS)
+  assert.deepEqual(
+    cluster.events.slice(1).map(({ resources, count }) => `${resources![0]!.name} x${count}`),
+    ['a x1', 'b x1', 'a x2'],
+  )
+  for (let i = 0; i <= DISTINCT_MAX; i++) trail.accessedInConsole(ANN, reading(`t${i}`))
+  await cluster.run(INTERVAL_MS)
+  assert.equal(cluster.lines.at(-1), 'Gap EVENTS_NOT_ITEMIZED')
+  assert.match(JSON.stringify(cluster.events.at(-1)), /in the console/)
+})
+
+test("a person's name and a route are stored if there are any, and are cut to a bounded length", async () => {
+  const cluster = new Cluster()
+  const trail = await cluster.start(1)
+  const denial = deletion('a', { status: 'failure' })
+  trail.failed(ANN, denial)
+  trail.failed({ ...ANN, fullName: 'n'.repeat(1_000) }, { ...denial, route: 'r'.repeat(1_000) })
+  await cluster.run(0)
+  assert.deepEqual(
+    cluster.events.slice(1).map(({ actor, resources }) => [actor!.user.full_name, resources![1]?.name]),
+    [
+      [undefined, undefined],
+      ['n'.repeat(256), 'r'.repeat(256)],
+    ],
+  )
+})
 
 test('the counts of logins add up, and their events are bounded', async () => {
   const cluster = new Cluster()

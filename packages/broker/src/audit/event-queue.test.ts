@@ -62,6 +62,15 @@ test('an empty queue takes an event of any size, and stored events make room aga
   assert.equal(queue.droppedCount, 1)
 })
 
+test('a flood of one class of events leaves room for each more important class', () => {
+  const { queue } = queueOf(100_000)
+  for (const eventClass of ['routine', 'access', 'attempt', 'change'] as const) {
+    const { length, droppedCount } = queue
+    for (let i = 0; i < 100; i++) queue.offer(eventOf(1_000), eventClass)
+    assert.ok(queue.length > length && queue.droppedCount > droppedCount, eventClass)
+  }
+})
+
 test('a gap has the occurrences and the period of the dropped events, and is logged once', async () => {
   const { time, topic, queue, logged } = queueOf(1)
   for (const more of [{}, { timeMs: 5, count: 7 }, { timeMs: 9 }]) queue.offer(eventOf(1, more), 'change')

@@ -72,6 +72,17 @@ test('what is unknown is left out, and an address that OCSF would reject is a na
   assert.deepEqual([gap.message, gap.unmapped], ['why', { broker: 2, run: 'other' }])
 })
 
+test("a user has a person's name, unless it repeats the principal", () => {
+  const userOf = (fullName: string) =>
+    encoded({ kind: 'action', actor: { ...ANN, fullName }, action: ACTION }).actor.user
+  assert.deepEqual(['Ann Lee', 'ann'].map(userOf), [{ name: 'User:ann', full_name: 'Ann Lee' }, { name: 'User:ann' }])
+})
+
+test('the route of an HTTP request is a second resource', () => {
+  const { resources } = encoded({ kind: 'action', actor: ANN, action: { ...ACTION, route: '/topics/t' } })
+  assert.deepEqual(resources, [ACTION.resource, { type: 'route', name: '/topics/t' }])
+})
+
 test('an authentication has its mechanism and service, and only a failed one has a reason', () => {
   const login = (failure: string | null) => encoded({ kind: 'login', actor: ANN, login: { mechanism: 'TLS', failure } })
   const expected = { auth_protocol_id: 99, auth_protocol: 'TLS', service: { name: 'kafka' }, status_detail: 'wrong' }
@@ -83,6 +94,8 @@ test('each kind of event has its class, activity, status and severity', () => {
   const action = (more: Partial<Action>): Occurrence => ({ kind: 'action', actor: ANN, action: { ...ACTION, ...more } })
   const rows: [Occurrence, string][] = [
     [action({ activity: 'update', status: 'unknown' }), '600303 API Activity Update 0 Unknown 2'],
+    [action({ activity: 'read' }), '600302 API Activity Read 1 Success 1'],
+    [action({ activity: 'write' }), '600399 API Activity Write 1 Success 1'],
     [action({ activity: 'delete' }), '600304 API Activity Delete 1 Success 1'],
     [action({ activity: 'denied', status: 'failure' }), '600399 API Activity Denied 2 Failure 2'],
     [

@@ -228,7 +228,7 @@ function statusOf({ status, code }: Outcome): object {
 
 function userOf({ principal, fullName, groups }: Actor): object {
   const shown = Array.from(groups ?? [], (name) => ({ name }))
-  const isNamed = fullName !== undefined && principal !== `User:${fullName}`
+  const isNamed = principal !== `User:${fullName}`
   return { name: principal, ...(isNamed && { full_name: fullName }), ...(shown.length > 0 && { groups: shown }) }
 }
 

@@ -24,7 +24,7 @@ import { loadedApis } from '../../testing/loaded-apis.ts'
 import { minimalRequest } from '../../testing/minimal-requests.ts'
 import { requestBytes } from '../../testing/raw-client.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
-import { type Handled, lazy, type ServedApi } from '../request/handler.ts'
+import { ConnectionCloseError, type Handled, lazy, type ServedApi } from '../request/handler.ts'
 import { type EncodedReply, RequestDispatcher } from './dispatcher.ts'
 
 const APIS = await loadedApis()
@@ -287,4 +287,16 @@ test('a request that is too old is counted, and rejected with its client id and 
     counted.map(({ api, outdated }) => [api.name, outdated.value]),
     [['Fetch', 1]],
   )
+})
+
+test('the audit of accesses learns of each response, and of a request that closes its connection', async () => {
+  const seen: string[] = []
+  const access = {
+    answered: (api: string) => void seen.push(`answered ${api}`),
+    closed: (api: string) => void seen.push(`closed ${api}`),
+  }
+  await dispatcherWith(() => ({ responses: [] }), { access }).call(Fetch, 12, fetchRequest())
+  const closing = dispatcherWith(() => Promise.reject(new ConnectionCloseError('it has failed')), { access })
+  await assert.rejects(closing.call(Fetch, 12, fetchRequest()), ConnectionCloseError)
+  assert.deepEqual(seen, ['answered Fetch', 'closed Fetch'])
 })

@@ -51,6 +51,15 @@ const CHANGES: readonly (readonly [string, (context: ClientRequestContext) => vo
   ],
 ]
 
+test("a connection has its person's name, but not while it acts for another user", () => {
+  const { client, request } = connect()
+  client.fullName = 'Ann Lee'
+  request().impersonate({ ...ANN, principal: null })
+  assert.equal(request().fullName, 'Ann Lee')
+  request().impersonate({ ...ANN, principal: 'User:bob' })
+  assert.equal(request().fullName, undefined)
+})
+
 for (const [rule, change, expected] of CHANGES) {
   test(`a connection ${rule}`, () => {
     const { client, request, remembered } = connect()
