@@ -17,6 +17,7 @@ import { CERTIFICATE_CHECK_MS, CERTIFICATE_SETTLED_MS } from '../network/listene
 import { RangeSending } from '../network/range-sending.ts'
 import { allowAll } from '../security/authorizer.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
+import { providerWithoutKeys } from '../testing/identity-provider.ts'
 import { RawClient } from '../testing/raw-client.ts'
 import { BrokerListeners } from './listeners.ts'
 
@@ -344,7 +345,7 @@ const GET = 'GET / HTTP/1.1\r\nhost: broker\r\n\r\n'
 
 test('an HTTP connection goes to the service that owns it, and otherwise its requests go to the services', async () => {
   for (const [ownership, expected] of [
-    ['owns', 'owned on B'],
+    ['owns', 'owned on B for client'],
     ['declines', '/ on B'],
     ['lacks the method', '/ on B'],
   ] as const) {
@@ -354,13 +355,28 @@ test('an HTTP connection goes to the service that owns it, and otherwise its req
       reached.resolve(`${url} on ${listener}`)
       return { status: 204 }
     }
-    const ownerOf = async (_: Buffer, { listener }: { listener: string }) =>
-      ownership === 'owns' ? () => reached.resolve(`owned on ${listener}`) : null
+    const ownerOf = async (_: Buffer, { listener, address }: { listener: string; address: string }) =>
+      ownership === 'owns' ? () => reached.resolve(`owned on ${listener} for ${address}`) : null
     await fixture.open({ services: { respond, ...(ownership !== 'lacks the method' && { ownerOf }) } as never })
     fixture.listeners.serve()
     await fixture.connect(2, GET)
     assert.equal(await reached.promise, expected)
   }
+})
+
+test('a mechanism without its keys holds up a rolling restart, whatever the other listeners and mechanisms are', async () => {
+  await using provider = await providerWithoutKeys()
+  await using fixture = listenersWith(
+    {},
+    {
+      ...provider.settings,
+      'listener.security.protocol.map': 'A:PLAINTEXT,B:SASL_PLAINTEXT',
+      'sasl.enabled.mechanisms': 'SCRAM-SHA-256,OAUTHBEARER',
+    },
+  )
+  assert.equal(fixture.listeners.restartProblem, null)
+  await fixture.open()
+  assert.match(fixture.listeners.restartProblem!, /have never been loaded/)
 })
 
 test('without services, an HTTP connection is closed', async () => {

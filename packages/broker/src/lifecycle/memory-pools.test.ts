@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import {
+  clientEntriesMax,
   guardedProducersMax,
   idleProducerLimits,
   memoryPools,
@@ -50,6 +51,11 @@ test('the limit of transaction guards grows with the memory limit, up to what th
 test('the limit of rejected batches grows with the memory limit, up to what the heap can hold', () => {
   const limits = [256, 1024, 65_536].map((mebibytes) => rejectedBatchesMax(mebibytes * MEBIBYTE))
   assert.deepEqual(limits, [62_500, 250_000, 1_000_000])
+})
+
+test('the list of clients is shorter below half a gibibyte of memory', () => {
+  const limits = [256, 512, 65_536].map((mebibytes) => clientEntriesMax(mebibytes * MEBIBYTE))
+  assert.deepEqual(limits, [10_000, 20_000, 20_000])
 })
 
 test('the heap may hold garbage in a sixth of the unused memory, and in none below a gigabyte', () => {

@@ -27,3 +27,27 @@ test('without OAuth keys, the probe passes for all brokers of the oldest running
   assert.deepEqual(passing([1001, 0, 1000, 1]), [1001, 1])
   assert.deepEqual(passing([2, 1, 0], [1, 0]), [1])
 })
+
+test('a rolling restart waits for the session first, then for the object store, the address and the keys', () => {
+  const tiered = { name: 't', configs: new Map([['remote.storage.enable', 'true']]), partitions: [{ replicas: [1] }] }
+  const healthy = {
+    brokerId: 1,
+    image: () => emptyImage,
+    session: { isLive: true },
+    remoteStorage: null,
+    addressProblem: () => null,
+    listeners: { restartProblem: null },
+  }
+  let parts: Parameters<typeof restartProblemOf>[0] = healthy
+  assert.equal(restartProblemOf(parts, { isProbe: true }), null)
+  for (const [fault, expected] of [
+    [{ listeners: { restartProblem: 'no keys' } }, /no keys/],
+    [{ addressProblem: () => 'wrong address' }, /wrong address/],
+    [{ image: () => ({ ...emptyImage, topicsById: new Map([['id', tiered as never]]) }) }, /has no object store/],
+    [{ remoteStorage: { location: { problem: 'wrong bucket' } } }, /wrong bucket/],
+    [{ session: { isLive: false } }, /has no session/],
+  ] as const) {
+    parts = { ...parts, ...fault }
+    for (const isProbe of [true, false]) assert.match(restartProblemOf(parts, { isProbe })!, expected)
+  }
+})

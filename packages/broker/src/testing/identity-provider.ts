@@ -1,5 +1,6 @@
 /** For tests: an identity provider with one key, which signs arbitrary tokens. */
 import { constants, generateKeyPairSync, type KeyObject, sign } from 'node:crypto'
+import { HttpServer } from '@ottla/base/http'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -41,4 +42,16 @@ export class TestProvider {
     const form = this.#algorithm.startsWith('PS') ? pss : { dsaEncoding: 'ieee-p1363' as const }
     return `${text}.${sign(hash, Buffer.from(text), { key: this.#keys.privateKey, ...form }).toString('base64url')}`
   }
+}
+
+/** Starts a local endpoint that never has keys, and returns the settings of a broker that loads its keys from there. */
+export async function providerWithoutKeys() {
+  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond: () => ({ status: 404 }) })
+  const settings = {
+    'sasl.enabled.mechanisms': 'OAUTHBEARER',
+    'sasl.oauthbearer.jwks.endpoint.url': `http://127.0.0.1:${server.port}/keys`,
+    'sasl.oauthbearer.expected.audience': 'kafka',
+    'sasl.oauthbearer.expected.issuer': 'https://provider',
+  }
+  return { settings, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
 }

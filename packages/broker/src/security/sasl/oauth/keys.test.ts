@@ -11,10 +11,10 @@ import { ABSENT_KEY_MS, KeyEndpoint, KeyFile, KeysPendingError, REFRESH_GAP_MS, 
 
 const REFRESH_MS = 600_000
 
-function endpoint() {
+function endpoint(text: string | null = new TestProvider('one').keySet()) {
   const time = new FakeTime()
   const logger = new MemoryLogger()
-  const provider = { text: new TestProvider('one').keySet() as string | null, asked: 0, delayMs: 0 }
+  const provider = { text, asked: 0, delayMs: 0 }
   const keys = new KeyEndpoint({
     address: 'https://provider/keys',
     load: async () => {
@@ -117,6 +117,7 @@ test('retains the cached keys while the provider is unavailable, and logs the fa
 test('keys are missing from the start until the first load, but not after a later failure', async () => {
   const time = new FakeTime()
   const health = new TaskHealth(time)
+  const logger = new MemoryLogger()
   let text: string | null = null
   const open = () =>
     new KeyEndpoint({
@@ -127,7 +128,7 @@ test('keys are missing from the start until the first load, but not after a late
       retryMsMax: 1000,
       clock: time,
       timers: time,
-      logger: health.observing(new MemoryLogger()),
+      logger: health.observing(logger),
     })
   const isPaging = () => health.failures().some(({ task }) => task === 'oauth-keys-missing')
   {
@@ -149,6 +150,28 @@ test('keys are missing from the start until the first load, but not after a late
   text = null
   await time.run(2 * REFRESH_MS)
   assert.deepEqual([keys.problem, health.failures().map(({ task }) => task)], [null, ['oauth-keys']])
+  const errors = logger.lines.filter(({ fields }) => fields['event'] === 'oauth.keys-missing')
+  assert.equal(errors.length, 2, 'Each of the two endpoints reports it once')
+})
+
+test('a failed refresh is repeated within seconds only while there are no keys', async () => {
+  const { time, provider, keys } = endpoint()
+  using _ = keys
+  await time.settle()
+  provider.text = null
+  await time.run(REFRESH_MS + 1_000)
+  const { asked } = provider
+  await time.run(29_000)
+  assert.equal(provider.asked, asked)
+  await time.run(1_000)
+  assert.ok(provider.asked > asked)
+
+  const unloaded = endpoint(null)
+  using missing = unloaded.keys
+  await unloaded.time.run(1_000)
+  unloaded.provider.text = new TestProvider().keySet()
+  await unloaded.time.run(2_000)
+  assert.equal(missing.problem, null)
 })
 
 test('stops refreshing after disposal', async () => {

@@ -54,6 +54,16 @@ test('authenticates the token’s subject, and ends the session when the token e
   }
 })
 
+test('passes on the name of the person, if the token has one', () => {
+  const token = provider.token({ ...CLAIMS, name: 'Ann Lee' })
+  assert.equal(begin()(`n,,\x01auth=Bearer ${token}\x01\x01`).fullName, 'Ann Lee')
+})
+
+test('rejects a client that asks to act as another user than the subject of its token', () => {
+  const text = `n,a=bob,\x01auth=Bearer ${provider.token(CLAIMS)}\x01\x01`
+  assert.throws(() => begin()(text), /authorization id \(bob\)/)
+})
+
 test('sends an error challenge for an invalid token and then fails authentication, without revealing the reason to the client', () => {
   const next = begin()
   const invalidToken = '{"status":"invalid_token"}'
