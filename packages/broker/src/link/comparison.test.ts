@@ -116,6 +116,27 @@ test('consumers receive the end-of-mirroring control record as an empty batch, a
   assert.deepEqual(await fetch(0), { counts: [1, 0, 1], hasWaited: false })
 })
 
+test('fingerprints follow the offsets of the source in the mirrored topics, and are computed only on request', async () => {
+  await using clusters = await withOrders(['a', 'b'])
+  const { here, there } = clusters
+  const commit = (offset: number) =>
+    clusters.until(alterGroupOffsets(there, 'g', { offsets: [{ ...TOPIC_PARTITION, offset }] }))
+  const fingerprints = async () => (await clusters.until(verifyLink(here, 'old', { fingerprints: true }))).fingerprints!
+  await commit(1)
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(2))
+  const changedBy = async (change: () => Promise<unknown>) => {
+    const before = await fingerprints()
+    await change()
+    return [...(await fingerprints())].filter(([name, checksum]) => before.get(name) !== checksum).map(([name]) => name)
+  }
+  assert.deepEqual(await changedBy(() => produce(clusters, there, ['c'])), ['records:orders'])
+  assert.deepEqual(await changedBy(() => commit(2)), ['group:g'])
+  assert.equal((await clusters.until(verifyLink(here, 'old'))).fingerprints, undefined)
+  await promote(clusters)
+  assert.deepEqual(await fingerprints(), new Map())
+})
+
 test('a promoted topic is reported as equal to its source until another record is produced to the source', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')

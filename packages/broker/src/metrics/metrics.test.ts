@@ -76,6 +76,7 @@ test('the metrics are valid Prometheus text, and reflect client activity', async
   assert.equal(samples.get('ottla_request_failures_total{api="Produce"}'), 1)
   assert.equal(samples.get('ottla_request_latency_milliseconds_count{api="Produce"}'), 4)
   assert.equal(samples.get('ottla_requests_total{api="Fetch"}'), 0)
+  for (const acks of [0, 1]) assert.equal(samples.get(`ottla_unsafe_writes_total{acks="${acks}"}`), 0)
   assert.equal(samples.get('ottla_connections'), 1)
   assert.equal(samples.get('ottla_budget_used_bytes{share="request frames"}'), 0)
   assert.equal(samples.get('ottla_budget_used_bytes{share="replies"}'), 0)

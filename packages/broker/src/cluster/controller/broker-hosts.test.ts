@@ -51,6 +51,7 @@ test('a name that spans racks is no failure domain', () => {
 
 test('the brokers of one brokers.per.host count once, even while they are down', () => {
   assert.equal(independentCount(onHosts('aabbb', [], { brokers: [1, 1001, 2, 1002, 3], fenced: [2, 1002] })), 3)
+  assert.equal(independentCount(onHosts('abc', [], { brokers: [1, 1001, 2001] })), 3)
 })
 
 test('a stopping broker hands its partitions to another host, before the other brokers of its host have announced their shutdown', () => {

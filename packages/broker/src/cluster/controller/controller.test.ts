@@ -361,6 +361,15 @@ async function withoutLeader(): Promise<ControllerFixture> {
   return broker
 }
 
+test('only the active controller tells what a leaderless partition is waiting for', async () => {
+  await using broker = await withoutLeader()
+  assert.deepEqual(broker.controller.electionOutlooks(), [{ topic: 'a', partition: 0, awaited: [2], dueInMs: -1 }])
+  const second = await secondController(broker)
+  await using _watcher = second.watcher
+  await using standby = second.controller
+  assert.deepEqual(standby.electionOutlooks(), [])
+})
+
 test('a leaderless partition gets a leader as soon as its topic or the cluster allows unclean elections', async () => {
   const changes = [set('unclean.leader.election.enable', 'true')]
   for (const command of [alter('a', changes), alter('', changes, { type: 'broker' })]) {

@@ -238,3 +238,10 @@ test('disposal cancels the timeout, and waits for the running elections', async 
   assert.equal(await disposed, 2000)
   await (await run({})).scheduler[Symbol.asyncDispose]()
 })
+
+test('the time that an election still waits counts from when it became due, and is never negative', async () => {
+  const { scheduler, timers } = await run({ 8000: [WAITING] }, 'rejected')
+  assert.deepEqual([scheduler.leftMs(WAITING), scheduler.leftMs({ ...WAITING, index: 1 })], [5000, 7000])
+  await timers.run(6000)
+  assert.equal(scheduler.leftMs(WAITING), 0)
+})

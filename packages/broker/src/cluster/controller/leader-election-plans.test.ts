@@ -282,6 +282,7 @@ const OUTLOOKS: readonly [
   ['a damaged replica is awaited', DAMAGED, { fenced: [1] }, [[1], -1]],
   ['an unclean election waits for nobody', { ...LEADERLESS, elr: [3] }, { fenced: [3], configs: UNCLEAN }, null],
   ['a clean election waits for nobody', { ...LEADERLESS, elr: [2, 3] }, { fenced: [3] }, null],
+  ['a partition with a leader waits for nobody', { isr: [1], elr: [3], leader: 1 }, { fenced: [3] }, null],
   ['no broker helps a partition without candidates', LEADERLESS, { fenced: [3] }, null],
 ]
 for (const [rule, partition, cluster, expected] of OUTLOOKS) {
@@ -290,8 +291,8 @@ for (const [rule, partition, cluster, expected] of OUTLOOKS) {
     for (const isGraceOver of [true, false]) {
       const outlooks = electionOutlooks(image, { config: CONFIG, isGraceOver, seenSessions: new Map() }, () => 7000)
       assert.deepEqual(
-        outlooks.map(({ awaited, dueInMs }) => [awaited, dueInMs]),
-        expected === null ? [] : [expected],
+        outlooks.map(({ topic, partition, awaited, dueInMs }) => [`${topic}-${partition}`, awaited, dueInMs]),
+        expected === null ? [] : [['t-0', ...expected]],
       )
     }
   })
