@@ -283,6 +283,7 @@ const OUTLOOKS: readonly [
   ['an unclean election waits for nobody', { ...LEADERLESS, elr: [3] }, { fenced: [3], configs: UNCLEAN }, null],
   ['a clean election waits for nobody', { ...LEADERLESS, elr: [2, 3] }, { fenced: [3] }, null],
   ['a partition with a leader waits for nobody', { isr: [1], elr: [3], leader: 1 }, { fenced: [3] }, null],
+  ['no replica is awaited for an unclean election', LEADERLESS, { fenced: [1, 2, 3], configs: UNCLEAN }, null],
   ['no broker helps a partition without candidates', LEADERLESS, { fenced: [3] }, null],
 ]
 for (const [rule, partition, cluster, expected] of OUTLOOKS) {

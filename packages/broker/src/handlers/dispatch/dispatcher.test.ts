@@ -20,6 +20,7 @@ import { LINES_MAX } from '../../clients/rate-limited-log.ts'
 import { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { allowAll } from '../../security/authorizer.ts'
 import { BrokerFixture, fetchRequest } from '../../testing/broker-fixture.ts'
+import { recordedClients } from '../../testing/client-activity-fixture.ts'
 import { loadedApis } from '../../testing/loaded-apis.ts'
 import { minimalRequest } from '../../testing/minimal-requests.ts'
 import { requestBytes } from '../../testing/raw-client.ts'
@@ -296,7 +297,25 @@ test('the audit of accesses learns of each response, and of a request that close
     closed: (api: string) => void seen.push(`closed ${api}`),
   }
   await dispatcherWith(() => ({ responses: [] }), { access }).call(Fetch, 12, fetchRequest())
-  const closing = dispatcherWith(() => Promise.reject(new ConnectionCloseError('it has failed')), { access })
-  await assert.rejects(closing.call(Fetch, 12, fetchRequest()), ConnectionCloseError)
+  for (const options of [{ access }, {}]) {
+    const closing = dispatcherWith(() => Promise.reject(new ConnectionCloseError('it has failed')), options)
+    await assert.rejects(closing.call(Fetch, 12, fetchRequest()), ConnectionCloseError)
+  }
   assert.deepEqual(seen, ['answered Fetch', 'closed Fetch'])
+})
+
+test("the list of clients has a client's denial, but nothing of a service, which is throttled all the same", async () => {
+  for (const [principal, listed] of [
+    ['User:ann', ['DescribeLogDirs CLUSTER_AUTHORIZATION_FAILED ']],
+    ['Service:health', []],
+  ] as const) {
+    const { clients, texts } = recordedClients()
+    const quotas = new ClientQuotas({ windows: () => ({ windows: 11, windowMs: 1000 }) })
+    quotas.publish(new Map([['', { entity: { user: null }, values: new Map([['request_percentage', 1]]) }]]))
+    const denial = { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), results: [] }
+    const { client, call } = dispatcherWith(() => denial, { clients, quotas })
+    Object.assign(client, { principal, uncountedMs: 200 })
+    const { errorCode: code, throttleTimeMs } = await call(DescribeLogDirs, 4, { topics: null })
+    assert.deepEqual([code, throttleTimeMs > 0, texts()], [denial.errorCode, true, listed])
+  }
 })

@@ -432,8 +432,7 @@ export class RequestDispatcher {
     if (context.denials !== null) this.#audit?.denied(route.api.name, context, reply)
     if (!call.isLogged && (context.denials !== null || route.served.mayHaveRejections(reply))) {
       const rejections = this.#rejections.note(route.api.name, client, reply)
-      if (this.#clients && rejections.length > 0)
-        recordRejections(this.#clients, { api: route.api.name, context, rejections })
+      if (this.#clients) recordRejections(this.#clients, { api: route.api.name, context, rejections })
     }
     if (this.#clients) route.recordGroup?.(this.#clients, call, reply)
     if (route.findEvents !== undefined) this.#recordEvents(call, reply)
