@@ -2,9 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterQuotas, createAcls, deleteAcls, listAcls, listQuotas } from '@ottla/client/admin'
 import { aclOf, aclText, OPEN_AUTHORIZER } from '@ottla/client/testing/two-brokers.ts'
+import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import type { Backup } from '../manifest.ts'
 import { type Target, withSite } from '../testing/restore-site.ts'
-import { lockedOut } from './access.ts'
+import { StoredBackups } from '../testing/stored-logs.ts'
+import { addAccess, lockedOut, planAccess } from './access.ts'
+import { Findings } from './request.ts'
 
 const aclsOf = (text: string) =>
   text
@@ -83,5 +87,30 @@ test(
     assert.match((await site.execute({})).problems.join(), /No/)
     site.faults.on(CreateAcls, async () => ({ results: [{ errorCode: 7, errorMessage: 'Later' }] }))
     await assert.rejects(site.execute({}), /Later/)
+  }),
+)
+
+test(
+  'a plan leaves out what the cluster has, and protects its transactions and its administrators too',
+  withSite(async (site) => {
+    const plan = async (fields: Partial<Backup>) => {
+      const findings = new Findings()
+      const backup = new StoredBackups().add({ restored: '' }, fields)
+      return { ...(await planAccess({ ...site, request: {} }, backup, findings)), ...findings }
+    }
+    await site.fill('restored')
+    const acls = aclsOf('x allow read topic *, x allow write transactionalId *, x allow alter cluster')
+    assert.deepEqual(await plan({ acls }), { acls, quotas: [], ...new Findings() })
+    await site.setOffsets('own', 'restored', [1])
+    assert.match((await plan({ acls })).obstacles.join(), /from: transactionalId \*, cluster kafka-cluster\. /)
+    const values = { producer_byte_rate: 1000 }
+    const quotas = [
+      { user: 'ann', 'client-id': 'shop' },
+      { 'client-id': 'shop', user: 'ann' },
+    ].map((entity) => ({ entity, values }))
+    assert.deepEqual(await addAccess(site, { acls: [], quotas: quotas.slice(0, 1) }), [])
+    site.faults.reject(DescribeAcls)
+    assert.deepEqual((await plan({ quotas })).quotas, [])
+    await assert.rejects(plan({ acls }), /planted/)
   }),
 )

@@ -14,6 +14,12 @@ test(
       /Stuck/,
     )
     assert.equal(seconds(), 170)
+    site.time.after(1000, () => site.time.jumpWall(3_600_000))
+    await pollUntil(site, async () => (seconds() < 175 ? { left: 1, reason: 'The clock was set' } : null))
+    const stop = new AbortController()
+    site.time.after(1000, () => stop.abort(new Error('Interrupted')))
+    const waiting = pollUntil({ ...site, signal: stop.signal }, async () => ({ left: 1, reason: 'Stuck' }))
+    await assert.rejects(waiting, /Interrupted/)
   }),
 )
 

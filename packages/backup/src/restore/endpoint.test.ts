@@ -14,6 +14,7 @@ test('the endpoint advertises the address through which this machine reaches the
   assert.equal(await addressesOf({}), '127.0.0.1:0 127.0.0.1:0')
   assert.equal(await addressesOf({ listen: { host: '0.0.0.0', port: 5 } }), '0.0.0.0:5 127.0.0.1:5')
   assert.equal(await addressesOf({ listen: { host: '10.0.0.0', port: 5 } }), '10.0.0.0:5 10.0.0.0:5')
+  assert.equal(await addressesOf({ listen: { host: '::1', port: 5 } }), '[::1]:5 [::1]:5')
   assert.equal(await addressesOf({ advertise: { host: 'nat', port: 6 } }), '127.0.0.1:6 nat:6')
 })
 

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict'
+import { tmpdir } from 'node:os'
 import { test } from 'node:test'
-import { deleteRecords, listConfigResources } from '@ottla/client/admin'
+import { alterQuotas, deleteRecords, listConfigResources } from '@ottla/client/admin'
+import { ConnectionClosedError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
-import { dyingAt, type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
+import { createBackup } from '../create.ts'
+import { MemoryBucket } from '../testing/memory-buckets.ts'
+import { before, dyingAt, type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
 
 async function backedUp(site: RestoreSite): Promise<string> {
   await site.createTopic('a', { configs: { 'max.message.bytes': '5000' } })
@@ -85,8 +89,9 @@ test(
   '--until moves an offset beyond the cut to the end of the restored partition',
   withSite(async (site) => {
     await deleted(site)
-    await site.restore({ untilMs: 2500 })
+    const { findings } = await site.restore({ untilMs: 2500 })
     assert.deepEqual([await site.values('a'), await site.offsets('g')], ['a b | d', 'a0=2 a1=1'])
+    assert.deepEqual([findings.notes, findings.warnings], [[], []])
   }),
 )
 
@@ -119,8 +124,8 @@ test(
   withSite(async (site) => {
     const id = await deleted(site)
     await assert.rejects(
-      site.restore({ advertise: { host: 'nowhere', port: 1 } }),
-      /cannot connect.* at nowhere:1.*--listen/,
+      site.restore({ untilMs: 1, advertise: { host: 'nowhere', port: 1 } }),
+      /has no record before.*\nThe brokers cannot connect.* at nowhere:1: (?!Cannot compare)\S.*--listen/,
     )
     const stop = new AbortController()
     const onProgress = (step: string) => step === 'Copying' && stop.abort(new Error('Interrupted'))
@@ -128,6 +133,8 @@ test(
     const path = `/backups/${id}/a-1/${'0'.repeat(20)}.log`
     const bytes = site.disk.readFile(path)
     site.disk.replaceFile(path, bytes.with(-1, 9))
+    // The plan checks only the sizes, so that it is quick.
+    await site.plan()
     await assert.rejects(site.restore(), /a-1.0+\.log is damaged/)
     site.disk.remove(path)
     await assert.rejects(site.plan(), /a-1.0+\.log is missing/)
@@ -156,10 +163,10 @@ for (const [changes, moment] of [
     `the same restore completes after it has lost the cluster ${moment}`,
     withSite(async (site) => {
       await deleted(site)
-      await assert.rejects(
-        site.restore({}, { hook: dyingAt('IncrementalAlterConfigs', changes) }),
-        /All records were copied/,
-      )
+      await assert.rejects(site.restore({}, { hook: dyingAt('IncrementalAlterConfigs', changes) }), {
+        message: /^Killed\nAll records were copied/,
+        cause: new Error('Killed'),
+      })
       if (changes === 4) await site.send('a', recordsOf('1:new'))
       // A backup in between must not take an incomplete topic for the newest state.
       await site.time.sleep(1000)
@@ -179,11 +186,11 @@ test(
   'another command leaves the mirrors of an interrupted restore alone',
   withSite(async (site) => {
     const id = await deleted(site)
-    await assert.rejects(
-      site.restore({}, { hook: dyingAt('DescribeMirrors') }),
-      /Cannot undo the restore.*\nRun the same/,
-    )
-    await assert.rejects(site.plan({ untilMs: 2500 }), new RegExp(`a: Another restore is running.*--backup ${id}`))
+    await assert.rejects(site.restore({}, { hook: dyingAt('DescribeMirrors') }), {
+      message: /^Killed\nCannot undo the restore.*\nRun the same/,
+      cause: new Error('Killed'),
+    })
+    await assert.rejects(site.plan({ untilMs: 2500 }), new RegExp(`a: Another restore is running.*--backup ${id}$`))
   }),
 )
 
@@ -215,12 +222,86 @@ test(
   'a user who may not delete the link any more is told so, and the topics are restored',
   withSite(async (site) => {
     await deleted(site)
-    let count = 0
-    const hook = (api: string) =>
-      api === 'IncrementalAlterConfigs' && ++count === 4 && site.deny('alterConfigs cluster')
-    const { problems } = await site.execute({}, { hook })
+    const hook = before('IncrementalAlterConfigs', 4, () => site.deny('alterConfigs cluster'))
+    const { problems, savedOffsets } = await site.execute({}, { hook })
+    assert.equal(savedOffsets.size, 0)
     const [link] = await listConfigResources(site.client, 'link')
     assert.match(problems.join(), new RegExp(`"ottla link delete ${link}" as a super user$`))
     assert.equal(await site.values('a'), 'a b c | d e')
+  }),
+)
+
+test(
+  'no step begins before the cluster has confirmed the change before it, also while a failure is undone',
+  withSite(async (site) => {
+    await alterQuotas(site.client, [{ entity: { user: 'ann' }, values: { producer_byte_rate: 1000 } }])
+    await deleted(site)
+    await alterQuotas(site.client, [{ entity: { user: 'ann' }, values: { producer_byte_rate: null } }])
+    await site.send('a', recordsOf('new'))
+    const early: string[] = []
+    let pending: string | null = null
+    const slow = async (api: string) => {
+      if (pending !== null && api !== 'Metadata') early.push(`${api} during ${pending}`)
+      if (!/^(IncrementalAlterConfigs|DeleteTopics|CreateTopics|OffsetCommit|AlterClientQuotas)$/.test(api)) return
+      pending = api
+      await site.time.sleep(2000)
+      pending = null
+    }
+    const failingAt = (name: string, count: number) => {
+      const fail = before(name, count, () => assert.fail('Planted'))
+      return (api: string) => fail(api) || slow(api)
+    }
+    await assert.rejects(site.restore({}, { hook: failingAt('IncrementalAlterConfigs', 3) }), /Planted/)
+    assert.deepEqual([pending, await site.settings('a'), await site.values('a')], [null, {}, 'new'])
+    await assert.rejects(site.restore({}, { hook: failingAt('OffsetCommit', 1) }), /Planted/)
+    assert.deepEqual([pending, await site.contents()], [null, ''])
+    await assert.rejects(site.restore({}, { hook: dyingAt('OffsetCommit') }), /Killed/)
+    await site.restore({}, { hook: slow })
+    assert.deepEqual([early, await site.values('a')], [[], 'a b c new | d e'])
+  }),
+)
+
+test(
+  'after Ctrl-C, the command waits half a minute for a cluster that does not respond',
+  withSite(async (site) => {
+    await deleted(site)
+    const stop = new AbortController()
+    let stoppedMs = 0
+    const hook = (api: string) => {
+      if (stop.signal.aborted) throw new ConnectionClosedError('Gone')
+      if (api !== 'CreateTopics') return
+      stoppedMs = site.time.monotonicMs()
+      stop.abort(new Error('Interrupted'))
+    }
+    await assert.rejects(site.restore({}, { hook, signal: stop.signal }), /Interrupted\nCannot undo.*: Timed out\n/)
+    assert.equal(Math.round((site.time.monotonicMs() - stoppedMs) / 10_000), 3)
+  }),
+)
+
+test(
+  'a restore from a bucket downloads the records once, and needs a directory for what it replaces',
+  withSite(async (site) => {
+    await backedUp(site)
+    site.disk.makeDirectory(tmpdir())
+    await using directory = new MemoryBucket().open({ disk: site.disk })
+    await createBackup(site.client, directory, { signal: site.signal, onWarning() {} })
+    await directory.refresh({ withSegments: true })
+    const obstaclesOf = async (request = {}) => (await site.plan(request, { directory })).findings.obstacles.join()
+    assert.match(await obstaclesOf({ group: ['g'] }), /^The restore first saves what it replaces. Add --save-to/)
+    assert.equal(await obstaclesOf({ group: ['g'], saveTo: '/saved' }), '')
+    await site.deleteTopic('a')
+    await site.send('a', recordsOf('new'))
+    const refused = await site.plan({}, { directory })
+    assert.match(refused.findings.obstacles.join(), /^a: It was created again\. .*Add --save-to/)
+    assert.deepEqual(refused.findings.notes, [])
+    await site.deleteTopic('a')
+    assert.match((await site.plan({}, { directory })).findings.notes.join(), /^The download needs /)
+    const steps = new Map<string, number>()
+    const options = { directory, onProgress: (step: string, share: number) => steps.set(step, share) }
+    await assert.rejects(site.restore({}, { ...options, hook: dyingAt('IncrementalAlterConfigs', 3) }), /Killed/)
+    assert.equal([...steps].join(' '), 'Downloading,1 Verifying,1 Copying,1')
+    steps.clear()
+    const { findings } = await site.restore({}, options)
+    assert.deepEqual([steps.size, findings.notes.length, await site.values('a')], [0, 1, 'a b c | d e'])
   }),
 )

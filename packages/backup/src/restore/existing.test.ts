@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import type { Settings } from '../manifest.ts'
 import { type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
-import { type Facts, verdictOf } from './existing.ts'
+import { StoredLogs } from '../testing/stored-logs.ts'
+import { type PresentTopic, presentTopics } from './cluster.ts'
+import { compareLast, type Facts, factsOf, historyOf, refusalOf, verdictOf } from './existing.ts'
+import type { StoredLog } from './stored-log.ts'
 
 const NEW: Facts = { history: 'none', link: null, looksAutoCreated: true, isProtected: false }
 
@@ -24,6 +29,92 @@ for (const [facts, request, verdict] of [
   })
 }
 
+test('a refusal has one line for each reason, with all its topics', () => {
+  const refused = (['taken', 'protected', 'taken'] as const).map((verdict, index) => {
+    return { verdict, present: { name: `t${index}` } as PresentTopic }
+  })
+  assert.match(refusalOf(refused, ['Hint']).message, /^Topics exist already.*\nt0, t2: Choose .*\nt1: It is .*\nHint$/)
+})
+
+/** Compares the cluster's topic a with a topic of a backup that has another id. */
+async function comparisonOf(site: RestoreSite, logs: readonly StoredLog[], settings: Settings = {}) {
+  const stored = { name: 'a', topicId: 'old', replicationFactor: 1, settings, inherited: {} }
+  return { stored, logs, present: (await presentTopics(site, ['a'])).get('a')! }
+}
+
+test(
+  'the first and the last record of the partitions show how much history a topic has in common with a backup',
+  withSite(async (site) => {
+    const context = { ...site, request: {} }
+    const logs = new StoredLogs(site.disk)
+    await site.createTopic('a')
+    await site.send('a', recordsOf('0:a@0 0:b@0 0:c@0 1:d@0 1:e@0 1:f@0'), { acks: 1 })
+    await deleteRecords(site.client, [{ topic: 'a', partition: 1, beforeOffset: 1 }])
+    // A record in parentheses is below the start offset.
+    const logOf = (text: string) => logs.of(text.replaceAll(/[()]/g, ''), { startOffset: text.split('(').length - 1 })
+    for (const [texts, history] of [
+      [['a b c', '(d) e f'], 'whole'],
+      [['a b', '(d) e'], 'whole'],
+      [['(x) b c', '(x) (x) f'], 'whole'],
+      [['', '(d) e f'], 'whole'],
+      [['a b c'], 'whole'],
+      [['a b c', 'd e f'], 'shared'],
+      [['a b c _', '(d) e f'], 'shared'],
+      [['a b c', '(d) e f', ''], 'shared'],
+      [['a b x', '(d) e f'], 'shared'],
+      [['a b c', '(d) e x'], 'shared'],
+      [['x y z', 'x e f'], 'shared'],
+      [['x b c', '(d) x f', 'g'], 'none'],
+      [['(a) (b) (c) x', 'd'], 'none'],
+    ] as const)
+      assert.equal(await historyOf(context, await comparisonOf(site, texts.map(logOf))), history, texts.join(' | '))
+    for (const [text, from, until, expected] of [
+      ['d e f', 1, 3, 'same'],
+      ['d x f', 1, 2, 'other'],
+      ['x e f', 1, 1, 'same'],
+      ['d e f', 1, 0, 'same'],
+    ] as const)
+      assert.equal(await compareLast(context, logOf(text), { topic: 'a', partition: 1, from, until }), expected, text)
+    const foreign = await comparisonOf(site, [logOf('x')])
+    assert.equal((await factsOf(context, { ...foreign, isOriginalCluster: true })).looksAutoCreated, false)
+  }),
+)
+
+test(
+  'a backup without records is restored already only if the topic has a marker at its end offset',
+  withSite(async (site) => {
+    const context = { ...site, request: {} }
+    await site.createTopic('a', { partitions: 1 })
+    await using first = new Producer(site.client, { transactionalId: 'first' })
+    await using second = new Producer(site.client, { transactionalId: 'second' })
+    await first.transaction(async (outer) => {
+      await outer.send('a', { value: 'x' })
+      await second.transaction((inner) => inner.send('a', { value: 'y' }))
+    })
+    await site.time.sleep(1000)
+    // The topic now consists of two markers, at the offsets 2 and 3.
+    await deleteRecords(site.client, [{ topic: 'a', partition: 0, beforeOffset: 2 }])
+    const empty = (startOffset: number, endOffset: number) => ({ startOffset, endOffset, segments: [] })
+    const withRecord = new StoredLogs(site.disk).of('. . x', { startOffset: 2 })
+    const compact = { 'cleanup.policy': 'compact' }
+    for (const [logs, history, settings = {}] of [
+      [[empty(2, 2)], 'whole'],
+      [[empty(0, 3)], 'whole'],
+      [[empty(1, 1)], 'none'],
+      [[empty(3, 3)], 'none'],
+      [[empty(2, 4)], 'none'],
+      [[], 'none'],
+      [[withRecord], 'none'],
+      [[empty(2, 2)], 'none', compact],
+      [[empty(2, 3)], 'whole', compact],
+    ] as const)
+      assert.equal(await historyOf(context, await comparisonOf(site, logs, settings)), history, JSON.stringify(logs))
+    const { present, ...rest } = await comparisonOf(site, [empty(2, 2)])
+    assert.equal(await historyOf(context, { ...rest, present: { ...present, settings: compact } }), 'none')
+    assert.equal(await compareLast(context, withRecord, { topic: 'a', partition: 0, from: 2, until: 3 }), 'missing')
+  }),
+)
+
 async function backedUp(site: RestoreSite): Promise<string> {
   await site.createTopic('a')
   await site.send('a', recordsOf('1:a 1:b 1:c'))
@@ -40,6 +131,7 @@ test(
         /^The topic exists already.*\na: This is the live topic.*--topic a --as NAME.*--group.*--subject/s,
       )
       assert.doesNotMatch(error.message, /delet/i)
+      assert.match(error.message, /\n {2}--exclude a {2}the other topics$/)
       return error.error === 'TOPIC_ALREADY_EXISTS'
     })
     await site.createTopic('b')
@@ -111,11 +203,12 @@ test(
     await deleteRecords(site.client, [{ topic: 'a', partition: 1, beforeOffset: 1 }])
     await assert.rejects(site.plan(), refusal)
     await site.deleteTopic('a')
-    await site.createTopic('a', { partitions: 3, configs: { 'max.message.bytes': '900' } })
+    await site.createTopic('a', { partitions: 3, configs: { 'max.message.bytes': '900', 'retention.ms': '-1' } })
     await site.send('a', recordsOf('2:z'))
     await assert.rejects(site.plan(), refusal)
     const { findings } = await site.restore({ merge: true })
-    assert.equal(findings.notes[1], "a: The backup's settings replace max.message.bytes=900")
+    assert.match(findings.notes[0]!, /has 1 new record\. The restore saves the records/)
+    assert.equal(findings.notes[1], "a: The backup's settings replace max.message.bytes=900, retention.ms=-1")
     assert.deepEqual([await site.values('a'), await site.settings('a')], ['z | a b c', {}])
     await staging.deleteTopic('a')
     await staging.createTopic('a', { configs: { 'deletion.protection': 'true' } })

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Producer } from '@ottla/client/producer'
 import { setError } from '@ottla/client/testing/intercepts.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { type RestoreSite, withSite } from '../testing/restore-site.ts'
 import { presentTopics } from './cluster.ts'
 import { checkQuiet, fence, liftFence, withoutFence, writersOf } from './fence.ts'
@@ -38,7 +40,20 @@ test(
     const topic = await filled(site)
     await site.recreate('a')
     assert.equal(await fence(site, topic), null)
-    await site.deleteTopic('a')
+    const second = (await presentTopics(site, ['a'])).get('a')!
+    site.faults.once(ListOffsets, async (_, send) => {
+      const response = await send()
+      site.faults.on(Metadata, async (request, next) => {
+        if (request.topics?.[0]?.name !== 'a') return await next()
+        site.faults.clear()
+        await site.deleteTopic('a')
+        return await next()
+      })
+      // The leader has a record that consumers cannot read yet, so the fence looks again.
+      Object.assign(response.topics[0]!.partitions[0]!, { offset: 5 })
+      return response
+    })
+    assert.equal(await fence(site, second), null)
     assert.equal(await liftFence(site, topic), false)
     await site.createTopic('a', { configs: { 'max.message.bytes': '900' } })
     assert.deepEqual([await liftFence(site, topic), await site.settings('a')], [false, { 'max.message.bytes': '900' }])
@@ -61,5 +76,16 @@ test(
     }
     await site.time.sleep(2000)
     assert.deepEqual([await waitedMs('a'), await waitedMs('b'), await waitedMs('b')], [0, 3000, 0])
+    await using client = await site.application()
+    await using producer = new Producer(client)
+    await producer.send('b', { value: 'x' })
+    assert.equal(await waitedMs('b'), 5000)
+    await producer.send('b', { value: 'y' })
+    const stop = new AbortController()
+    site.time.after(1000, () => stop.abort(new Error('Interrupted')))
+    const startMs = site.time.monotonicMs()
+    const other = (await presentTopics(site, ['b'])).get('b')!
+    await assert.rejects(checkQuiet({ ...site, signal: stop.signal }, other, 5000), /Interrupted/)
+    assert.equal(site.time.monotonicMs() - startMs, 1000)
   }),
 )

@@ -2,9 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
 import { offsetsOf } from '@ottla/client/testing/two-brokers.ts'
-import type { GroupBackup } from '../manifest.ts'
+import { encodeFinished, type GroupBackup } from '../manifest.ts'
 import { type RestoreSite, withSite } from '../testing/restore-site.ts'
-import { groupsOfTopics } from './group-plan.ts'
+import { alterSettings } from './cluster.ts'
+import { checkGroups, groupsOfTopics, hasMembers, namedGroups, readersOf } from './group-plan.ts'
+import { Findings } from './request.ts'
+import { SavedRecords } from './saved-records.ts'
+import type { ChosenTopic } from './topic-plan.ts'
 
 const groupOf = (groupId: string, text = ''): GroupBackup => {
   return {
@@ -33,6 +37,20 @@ for (const [request, readers, expected] of [
   })
 }
 
+test("a reader gets the end of each partition without an offset, and no settings of the recreated topic's time", () => {
+  const logs = new Map(['a', 'b'].map((name) => [name, [{ endOffset: 4 }]]))
+  const readers = [groupOf('g', 'a0=0 b0=0'), { ...groupOf('new', 'a0=0'), isShare: true, settings: { some: '1' } }]
+  assert.deepEqual(groupsOfTopics({ backup: { groups: [groupOf('g', 'a0=1')] }, logs, readers }, {}), [
+    { ...groupOf('g', 'a0=1 b0=4'), present: [] },
+    { ...groupOf('new', 'a0=4'), isShare: true, present: [] },
+  ])
+})
+
+test('--group names only the groups with offsets in the selected topics', () => {
+  const groups = [groupOf('g', 'a0=1 b0=2'), groupOf('h', 'b0=1'), groupOf('skipped', 'a0=1')]
+  assert.deepEqual(namedGroups({ groups }, { group: ['*'], topic: ['a'], skipGroup: ['s*'] }), [groupOf('g', 'a0=1')])
+})
+
 async function backedUp(site: RestoreSite): Promise<string> {
   await site.fill('a', 'b')
   await site.commit('g', 'a0=1 a1=2 b0=4')
@@ -49,7 +67,8 @@ test(
     await deleteRecords(site.client, [{ topic: 'a', partition: 1, beforeOffset: 3 }])
     const { savedOffsets, plan } = await site.execute({ group: ['g'] })
     assert.deepEqual([await site.offsets('g'), await site.offsets('h')], ['a0=1 a1=3 b0=4', 'a0=0 a1=4 b0=0'])
-    assert.deepEqual([plan.topics, plan.schemas], [[], null])
+    assert.deepEqual([plan.topics, plan.schemas, plan.isCopied, plan.backup.topics], [[], null, false, []])
+    assert.deepEqual(plan.findings, new Findings())
     site.disk.crash()
     const lines = `${site.disk.readFile(savedOffsets.get('g')!)}`.split('\n')
     assert.deepEqual(lines.sort(), ['', 'a,0,0', 'a,1,4', 'b,0,0'])
@@ -80,6 +99,7 @@ test(
       error: 'RESOURCE_NOT_FOUND',
       message: /^No backup in \/backups has/,
     })
+    await assert.rejects(idOf({ untilMs: 0 }), /No backup from before 1970\S+ in \/backups has/)
   }),
 )
 
@@ -106,8 +126,77 @@ test(
     await site.join('g', 'b')
     await assert.rejects(site.restore({ group: ['g', 'h'] }), /these have members: g\. Stop the consumers first$/)
     await site.deleteTopic('a')
+    const findings = new Findings()
+    await alterSettings(site, { type: 'group', name: 'g' }, { 'share.auto.offset.reset': 'latest' })
+    const groups = [{ ...groupOf('g'), settings: { 'share.auto.offset.reset': 'earliest' }, present: [] }]
+    await checkGroups({ ...site, request: {} }, { groups, logs: new Map() }, findings)
+    assert.deepEqual(findings, new Findings(), 'The group gets neither offsets nor settings')
     await assert.rejects(site.restore({ topic: ['a'] }), /these have members: g\. .*--skip-group GROUP$/)
     await site.restore({ topic: ['a'], skipGroup: ['g'] })
     assert.match(await site.offsets('h'), /^a0=3 /)
+    await site.deny('all group h')
+    await assert.rejects(hasMembers(site, 'h'), { error: 'GROUP_AUTHORIZATION_FAILED' })
+  }),
+)
+
+test(
+  '--group sets no offset, and finishes no job, beyond the end of a partition',
+  withSite(async (site) => {
+    const id = await backedUp(site)
+    for (const [partition, offset, finished, fits] of [
+      [0, 4, [], true],
+      [0, 5, [], false],
+      [2, 0, [], false],
+      [0, 0, [1, 3], true],
+      [0, 0, [0, 2, 4], false],
+    ] as const) {
+      const ranges = finished.map((first) => ({ first, last: first }))
+      const offsets = [{ topic: 'a', partition, offset, metadata: '', finished: encodeFinished(ranges) }]
+      site.rewrite(id, (backup) => ({ ...backup, groups: [{ ...groupOf('new'), offsets }] }))
+      const { findings, groups } = await site.plan({ group: ['new'] })
+      assert.deepEqual([findings.obstacles.length, groups[0]!.offsets.length], fits ? [0, 1] : [1, 0])
+    }
+    site.rewrite(id, (backup) => ({ ...backup, groups: [groupOf('new', 'a0=1')] }))
+    const { savedOffsets } = await site.execute({ group: ['new'] })
+    assert.deepEqual([savedOffsets.size, await site.offsets('new')], [0, 'a0=1'])
+  }),
+)
+
+test(
+  '--group counts the jobs that will run again in each partition, without the deleted ones',
+  withSite(async (site) => {
+    await site.fill('a', 'b')
+    const finished = encodeFinished([0, 2].map((first) => ({ first, last: first })))
+    const offsets = groupOf('', 'a0=0 a1=1 b0=2 b1=4').offsets.map((row, index) => {
+      return { ...row, finished: index === 0 ? finished : encodeFinished([]) }
+    })
+    const groups = ['jobs', 'absent'].map((groupId) => ({ groupId, isShare: true, settings: {}, offsets }))
+    site.rewrite(await site.backUp(), (backup) => ({ ...backup, groups }))
+    await site.setOffsets('jobs', 'a', [4, 3], { share: true })
+    await site.setOffsets('jobs', 'b', [3, 0], { share: true })
+    await deleteRecords(site.client, [{ topic: 'a', partition: 0, beforeOffset: 2 }])
+    // These are the offset 3 of a-0, 1 and 2 of a-1, and 2 of b-0.
+    assert.deepEqual((await site.plan({ group: ['*'] })).findings.warnings, [
+      '4 jobs of jobs that are finished or skipped now will run again',
+    ])
+  }),
+)
+
+test(
+  'the readers of the recreated topics are the groups with offsets in one of them',
+  withSite(async (site) => {
+    await site.fill('a', 'b', 'c')
+    await site.commit('g', 'a0=1 c0=1')
+    await site.commit('other', 'c0=1')
+    await site.setOffsets('jobs', 'b', [1], { share: true })
+    const { backup } = await site.create()
+    const topics = backup.topics.map((stored): ChosenTopic => {
+      const saved = new SavedRecords({ ...site, request: {} }, { stored, clusterId: null })
+      return { name: stored.name, stored, logs: [], replacement: stored.name === 'c' ? null : { saved, present: null } }
+    })
+    const texts = (await readersOf(site, topics)).map(
+      ({ groupId, isShare, offsets }) => `${groupId} ${isShare} ${offsets.map(({ topic }) => topic)}`,
+    )
+    assert.deepEqual(texts.sort(), ['g false a', 'jobs true b'])
   }),
 )

@@ -2,23 +2,22 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
 import { Coordinator, formats } from '@ottla/client'
-import { listShareOffsets } from '@ottla/client/admin'
+import { groupPositions, listShareOffsets } from '@ottla/client/admin'
 import { Kafka } from '@ottla/client/kafka'
-import { countJobs } from '@ottla/client/queue'
+import { countJobs, retryGroupOf } from '@ottla/client/queue'
+import { setError } from '@ottla/client/testing/intercepts.ts'
 import { FIRST } from '@ottla/client/testing/two-brokers.ts'
+import { errorCode } from '@ottla/protocol'
+import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
+import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import { BackupDirectory } from '../directory.ts'
-import { type Backup, encodeFinished, encodeManifest, finishedOf, type GroupBackup } from '../manifest.ts'
+import { encodeFinished, finishedOf, type GroupBackup } from '../manifest.ts'
 import { type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
 import { alterSettings } from './cluster.ts'
-import { finishedWithin } from './groups.ts'
+import { DEAD_TOPIC, finishedWithin, passMarkers, restoreGroup } from './groups.ts'
 
-function rewriteGroups(
-  { directory, disk }: RestoreSite,
-  id: string,
-  change: (group: GroupBackup) => GroupBackup,
-): void {
-  const backup = directory.read(id) as Backup
-  disk.replaceFile(`/backups/${id}/manifest.json`, encodeManifest({ ...backup, groups: backup.groups.map(change) }))
+function rewriteGroups(site: RestoreSite, id: string, change: (group: GroupBackup) => GroupBackup): void {
+  site.rewrite(id, (backup) => ({ ...backup, groups: backup.groups.map(change) }))
 }
 
 /** Adds the jobs, and works until the last one has run. Returns those that ran. */
@@ -242,5 +241,64 @@ test(
     const { problems } = await site.execute({ topic: ['a'] }, { meanwhile: () => site.join('g', 'b') })
     assert.match(problems.join(), /^The group g has started during the restore.*--from-file FILE --execute":\na,0,1$/)
     assert.equal(await site.values('a'), 'x y')
+  }),
+)
+
+const ENDS = new Map([['a', [{ endOffset: 3 }, { endOffset: 3 }]]])
+/** It has finished the offset 2 of a-1. */
+const JOBS: GroupBackup = {
+  groupId: 'jobs',
+  isShare: true,
+  settings: {},
+  offsets: [{ topic: 'a', partition: 1, offset: 1, metadata: '', finished: encodeFinished([{ first: 2, last: 2 }]) }],
+}
+
+test(
+  'only the members of a group are a mere problem, and any other refusal fails the restore',
+  withSite(async (site) => {
+    await site.fill('a')
+    const refuse = (name: 'COORDINATOR_LOAD_IN_PROGRESS' | 'CLUSTER_AUTHORIZATION_FAILED') =>
+      site.faults.once(WriteShareGroupState, async (_, send) => {
+        const response = await send()
+        setError(response.results[0]!.partitions[0], name)
+        return response
+      })
+    refuse('CLUSTER_AUTHORIZATION_FAILED')
+    await assert.rejects(restoreGroup(site, JOBS, ENDS), { error: 'CLUSTER_AUTHORIZATION_FAILED' })
+    refuse('COORDINATOR_LOAD_IN_PROGRESS')
+    assert.deepEqual(await restoreGroup(site, JOBS, ENDS), [])
+    const running = { errorCode: errorCode('NON_EMPTY_GROUP'), errorMessage: null, responses: [] }
+    site.faults.once(AlterShareGroupOffsets, async () => running)
+    const problems = await restoreGroup(site, { ...JOBS, settings: { unknown: '1' } }, ENDS)
+    assert.match(problems.join(), /^unknown=1 .*The group jobs has started during the restore/)
+    await site.deny('all group jobs')
+    await assert.rejects(restoreGroup(site, JOBS, ENDS), { error: 'GROUP_AUTHORIZATION_FAILED' })
+    await site.deny('alterConfigs group other')
+    const other = { ...JOBS, groupId: 'other', offsets: [], settings: { 'share.auto.offset.reset': 'earliest' } }
+    await assert.rejects(restoreGroup(site, other, ENDS), { error: 'GROUP_AUTHORIZATION_FAILED' })
+  }),
+)
+
+test(
+  'a group gets its metadata, and a queue passes the marker of a promotion, but no dead job',
+  withSite(async (site) => {
+    await site.fill('a')
+    const retrying = retryGroupOf('jobs')
+    const offsets = [3, 1].map((offset, partition) => ({ topic: 'a', partition, offset, metadata: 'note' }))
+    const consumers = { groupId: retrying, isShare: false, settings: {}, offsets }
+    await restoreGroup(site, consumers, ENDS)
+    await passMarkers(site, consumers, ENDS)
+    const rows = await groupPositions(site.client, retrying, {})
+    assert.equal(
+      rows
+        .map(({ offset, metadata }) => `${offset} ${metadata}`)
+        .sort()
+        .join(),
+      '1 note,3 note',
+    )
+    await restoreGroup(site, JOBS, ENDS)
+    await passMarkers(site, { ...JOBS, settings: { [DEAD_TOPIC]: 'a' } }, ENDS)
+    const [row] = (await listShareOffsets(new Coordinator(site.client, 'jobs'), { withFinished: true }))!
+    assert.deepEqual([row!.lag, await site.offsets(retrying)], [1, 'a0=4 a1=1'])
   }),
 )

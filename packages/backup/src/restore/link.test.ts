@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
 import { setError } from '@ottla/client/testing/intercepts.ts'
+import { errorCode } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
@@ -9,8 +10,20 @@ import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
 import { type RestoreSite, withSite } from '../testing/restore-site.ts'
+import { StoredBackups } from '../testing/stored-logs.ts'
 import { presentTopics } from './cluster.ts'
-import { RestoreLink } from './link.ts'
+import { backupIdOf, linkNameOf, RestoreLink } from './link.ts'
+import type { PlannedTopic } from './topic-plan.ts'
+
+test('the name of a link tells the backup, and differs with the topics, --as and --until, but not with the time', () => {
+  const backup = new StoredBackups().add({ a: '', b: '' })
+  const [a, b] = backup.topics.map((topic) => ({ ...backup, topics: [topic] }))
+  const requests = [{}, { as: 'x' }, { as: 'y' }, { untilMs: 1 }]
+  const names = [backup, a!, b!].flatMap((one) => requests.map((request) => linkNameOf(one, request)))
+  assert.equal(new Set(names).size, 12)
+  assert.equal(linkNameOf(backup, { untilMs: 2 }), linkNameOf(backup, { untilMs: 1 }))
+  assert.equal(backupIdOf(names[0]!), backup.id)
+})
 
 /** Leaves a backup whose partitions have the offsets 0 to 4 and 3 to 4. */
 async function deleted(site: RestoreSite): Promise<void> {
@@ -101,6 +114,10 @@ test(
     site.faults.loseResponse(DeleteTopics, () => site.send('a', [{ value: 'new' }]))
     await new RestoreLink(site, { name: 'link', topics: ['a'] }).deleteTopics(topics)
     assert.equal(await site.values('a'), 'new')
+    site.faults.once(DeleteTopics, async () => ({ responses: [{ errorCode: errorCode('NOT_CONTROLLER') }] }))
+    const link = new RestoreLink(site, { name: 'link', topics: ['a'] })
+    await link.deleteTopics([...(await presentTopics(site, ['a'])).values()])
+    assert.equal(await site.contents(), '')
   }),
 )
 
@@ -109,15 +126,51 @@ test(
   withSite(async (site) => {
     const link = new RestoreLink(site, { name: 'link', topics: [] })
     for (const [error, message] of [
-      ['INVALID_REQUEST', /Only an Ottla cluster/],
-      ['CLUSTER_AUTHORIZATION_FAILED', /CLUSTER_AUTHORIZATION_FAILED/],
+      ['INVALID_REQUEST', /^Only an Ottla cluster.*\n.*INVALID_REQUEST/],
+      ['CLUSTER_AUTHORIZATION_FAILED', /^.*CLUSTER_AUTHORIZATION_FAILED/],
     ] as const) {
       site.faults.once(DescribeConfigs, async (_, send) => {
         const response = await send()
         setError(response.results[0], error)
         return response
       })
-      await assert.rejects(link.isCopied(new Map()), message)
+      await assert.rejects(link.isCopied(new Map()), (found: Error) => message.test(`${found.message}\n${found.cause}`))
     }
+  }),
+)
+
+test(
+  'a copy that stalls names a partition with an error, or else the first one that is behind',
+  withSite(async (site) => {
+    const logs = [0, 1, 2].map(() => ({ startOffset: 0, endOffset: 2, segments: [] }))
+    const topics = [{ name: 'a', logs } as unknown as PlannedTopic]
+    const mirror = { link: 'link', topic: 'a', state: 'waiting', endOffset: 1, sourceOffset: 2, behindMs: 0 }
+    for (const [rows, reason] of [
+      [[{ partition: 0, endOffset: 2 }], /Cannot copy a-1: It has no leader\n/],
+      [[{ partition: 0 }, { partition: 1 }], /Cannot copy a-0: It is waiting\n/],
+      [[{ partition: 1 }, { partition: 2, error: 'Bad' }], /Cannot copy a-2: Bad\n/],
+    ] as const) {
+      site.faults.on(DescribeMirrors, async ({ link }) => {
+        await site.time.sleep(10_000)
+        return { errorCode: 0, mirrors: link === 'link' ? rows.map((row) => ({ ...mirror, error: null, ...row })) : [] }
+      })
+      await assert.rejects(
+        new RestoreLink(site, { name: 'link', topics: ['a'] }).awaitRecords(topics, () => {}),
+        reason,
+      )
+    }
+  }),
+)
+
+test(
+  'the mark of a complete copy holds for its topics in any order, and a deleted one is named',
+  withSite(async (site) => {
+    await site.fill('a', 'b')
+    const link = new RestoreLink(site, { name: 'link', topics: ['a', 'b'] })
+    await link.alter({ 'bootstrap.servers': 'own:9092', topics: '!', ...(await link.copiedMark()) })
+    const present = await presentTopics(site, ['a', 'b'])
+    assert.deepEqual([await link.isCopied(present), await link.isCopied(new Map([...present].reverse()))], [true, true])
+    present.delete('a')
+    await assert.rejects(link.isCopied(present), /had copied a, which has been deleted/)
   }),
 )

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
 import { deleteRecords } from '@ottla/client/admin'
-import { type Backup, encodeManifest } from '../manifest.ts'
+import type { Backup } from '../manifest.ts'
 import { type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
 import type { RestoreRequest } from './request.ts'
 
@@ -24,10 +24,6 @@ async function filled(site: RestoreSite, name: string, configs = {}): Promise<vo
 
 const trim = ({ client }: RestoreSite, topic: string, beforeOffset: number) =>
   deleteRecords(client, [{ topic, partition: 1, beforeOffset }])
-
-function rewrite({ directory, disk }: RestoreSite, id: string, change: (backup: Backup) => Backup): void {
-  disk.replaceFile(`/backups/${id}/manifest.json`, encodeManifest(change(directory.read(id) as Backup)))
-}
 
 test(
   'the newest backup with the records of an emptied, truncated, recreated or missing topic is named',
@@ -109,7 +105,7 @@ test(
         ),
       })),
     })
-    for (const _ of [1, 2]) rewrite(site, await site.backUp(), damaged)
+    for (const _ of [1, 2]) site.rewrite(await site.backUp(), damaged)
     assert.match(
       await plan(),
       /^#3\n! The backup #3 is partial: a-1: Bad\. For the last whole one, add --backup #0\. .*--allow-partial$/,
@@ -117,7 +113,7 @@ test(
     assert.equal(await plan({ allowPartial: true }), '#3\n? The backup #3 is partial: a-1: Bad')
     assert.equal(await plan({ exclude: ['a'] }), '#3')
     assert.deepEqual((await site.plan({ group: ['g'], allowPartial: true })).damage, ['a-1: Bad'])
-    rewrite(site, await site.backUp(), (backup) => ({ ...backup, groupDamage: ['No coordinator'] }))
+    site.rewrite(await site.backUp(), (backup) => ({ ...backup, groupDamage: ['No coordinator'] }))
     assert.match(await plan({ topic: ['b'] }), /! The backup #4 is partial: No coordinator\. .*--backup #3\. /)
     assert.equal(await plan({ topic: ['b'], as: 'c' }), '#4')
     assert.deepEqual((await site.plan({ group: ['g'] })).damage, [])

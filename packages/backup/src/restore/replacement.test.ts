@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Producer } from '@ottla/client/producer'
+import { errorCode } from '@ottla/protocol'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
-import { dyingAt, type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
+import { before, dyingAt, type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
+import { alterSettings } from './cluster.ts'
 
 const OLD = 'k=1 l=2 m=3 n=4 o=5 p=6'
 
@@ -24,8 +26,11 @@ test(
     await recreated(site, { 'cleanup.policy': 'compact' })
     await site.send('a', [{ key: 'l', value: null, timestampMs: 5, headers: [{ key: 'h', value: 'v' }] }])
     for (const group of ['g', 'new']) await site.setOffsets(group, 'a', [2])
+    await using producer = new Producer(site.client, { transactionalId: 'shop' })
+    const aborting = producer.transaction((one) => one.send('a', { value: 'keyless' }).then(() => assert.fail('Abort')))
+    await assert.rejects(aborting, /Abort/)
     const { findings } = await site.restore()
-    assert.match(findings.notes.join(), /^a: It was created again, and has 3 new records.*\(murmur2\)$/)
+    assert.match(findings.notes.join(), /^a: It was created again, and has 3 new records\. .*\(murmur2\)$/)
     assert.equal(await site.values('a'), '1 2 3 6 7 null | 4 5 8')
     assert.deepEqual([await site.offsets('g'), await site.offsets('new')], ['a0=1 a1=1', 'a0=4 a1=2'])
     assert.deepEqual([await site.settings('a'), savedOf(site)], [{ 'cleanup.policy': 'compact' }, []])
@@ -169,7 +174,7 @@ test(
     await site.deleteTopic('a')
     await site.createTopic('a', { partitions: 1 })
     site.disk.replaceFile('/backups/.saved', Buffer.of())
-    await site.restore()
+    assert.deepEqual((await site.restore()).findings.warnings, [])
     assert.equal(await site.values('a'), '1 2 3 6 | 4 5')
   }),
 )
@@ -183,10 +188,11 @@ test(
     await assert.rejects(site.restore({}, { hook: dyingAt('IncrementalAlterConfigs', 3) }), /Killed/)
     assert.deepEqual(await site.settings('a'), { 'max.message.bytes': '0' })
     await site.backUp()
+    assert.match((await site.plan()).findings.notes.join(), /^a: It was created again, and has 2 new records[^:]*$/)
     await assert.rejects(site.restore({}, { hook: dyingAt('CreateTopics') }), /Killed/)
     site.disk.crash()
     const { findings } = await site.plan()
-    assert.match(findings.notes.join(), /^a: An interrupted restore has saved its 2 new records/)
+    assert.match(findings.notes.join(), /^a: An interrupted restore has saved its 2 new records\. The restore appends/)
     const staging = await site.otherCluster()
     assert.deepEqual((await staging.plan({ backup: backup! })).findings.notes, [])
     assert.deepEqual((await site.plan({ backup: backup!, topic: ['a'], as: 'b' })).findings.notes, [])
@@ -220,9 +226,63 @@ test(
     site.faults.reject(DeleteTopics)
     await assert.rejects(site.restore(), /planted\nThe new records of a are saved in .*\nRun the same command again$/)
     assert.deepEqual(await site.settings('a'), { 'max.message.bytes': '0' })
-    site.faults.clear()
+    for (const error of ['TOPIC_DELETION_DISABLED', 'POLICY_VIOLATION'] as const) {
+      site.faults.once(DeleteTopics, async () => ({ responses: [{ errorCode: errorCode(error), errorMessage: null }] }))
+      await assert.rejects(site.restore(), { error })
+      assert.deepEqual(await site.settings('a'), {})
+    }
     for (const what of ['delete topic a', 'delete cluster']) await site.deny(what)
     await assert.rejects(site.restore(), { error: 'TOPIC_AUTHORIZATION_FAILED' })
     assert.deepEqual([await site.settings('a'), await site.values('a'), savedOf(site)], [{}, '7 8', []])
+  }),
+)
+
+test(
+  'a record that a leader appends after the save is saved too, before the topic is deleted',
+  withSite(async (site) => {
+    await recreated(site)
+    const hook = before('IncrementalAlterConfigs', 2, async () => {
+      await alterSettings(site, { type: 'topic', name: 'a' }, { 'max.message.bytes': null })
+      await site.time.sleep(100)
+      await site.send('a', recordsOf('k=late'))
+    })
+    await site.restore({}, { hook })
+    assert.equal(await site.values('a'), '1 2 3 6 7 late | 4 5 8')
+  }),
+)
+
+test(
+  'the saved records outlast a failure if a client has deleted their topic, and a restore that cannot remove them fails',
+  withSite(async (site) => {
+    await recreated(site)
+    const hook = before('IncrementalAlterConfigs', 3, () => site.deleteTopic('a').then(() => assert.fail('Planted')))
+    await assert.rejects(site.restore({}, { hook }), /Planted\nThe new records of a are saved in /)
+    const atPromotion = before('IncrementalAlterConfigs', 3, () =>
+      site.disk.failNext({ operation: 'rename', code: 'EIO' }),
+    )
+    await assert.rejects(site.restore({}, { hook: atPromotion }), /\nAll records were copied/)
+    await site.restore()
+    assert.deepEqual([await site.values('a'), savedOf(site)], ['1 2 3 6 7 | 4 5 8', []])
+  }),
+)
+
+test(
+  'a topic that the plan does not replace ends the restore at the first attempt, and a later backup hides no saved record',
+  withSite(async (site) => {
+    await site.createTopic('b')
+    await recreated(site)
+    await site.deleteTopic('b')
+    let creations = 0
+    const hook = async (api: string) => {
+      if (api === 'CreateTopics' && ++creations === 1) await site.send('b', recordsOf('own'))
+      else if (api === 'CreateTopics') await site.send('a', recordsOf('n=9'))
+    }
+    await assert.rejects(site.restore({}, { hook }), /created a, b meanwhile/)
+    assert.deepEqual([creations, await site.values('b')], [2, 'own'])
+    const [first] = site.directory.ids()
+    const last = await site.backUp()
+    const idOf = async (request = {}) => (await site.plan(request)).backup.id
+    assert.deepEqual([await idOf(), await idOf({ topic: ['a'], as: 'c' })], [first, last])
+    await assert.rejects(idOf({ backup: last }), /This is the live topic/)
   }),
 )

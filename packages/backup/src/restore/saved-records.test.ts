@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict'
+import { basename } from 'node:path'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import type { TopicDefinition } from '../manifest.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { BackupDirectory } from '../directory.ts'
+import type { Backup, TopicDefinition } from '../manifest.ts'
 import { type RestoreSite, withSite } from '../testing/restore-site.ts'
 import { alterSettings, presentTopics } from './cluster.ts'
 import { saveForDeletion } from './replacement.ts'
-import { SavedRecords } from './saved-records.ts'
+import { SavedRecords, saveOffsets, saveShareGroup } from './saved-records.ts'
 
 function savedIn(site: RestoreSite, { name = 'a', topicId = 'old' } = {}): SavedRecords {
   const stored = { name, topicId } as TopicDefinition
@@ -33,6 +36,7 @@ test(
     assert.equal(saved.hasOnly(topicId), false)
     site.disk.makeDirectory(`${saved.path}.removed/left`)
     await saved.remove()
+    assert.deepEqual([site.disk.list('/new/deep'), site.disk.afterWorstCrash().exists(saved.path)], [[], false])
     site.disk.crash()
     assert.equal(saved.isEmpty, true)
     await saved.remove()
@@ -87,6 +91,13 @@ test(
     assert.equal(await save('a'), true)
     assert.equal(await save('b', () => liftAndAppend(site, 'b')), false)
     assert.equal(await save('c', () => site.recreate('c')), false)
+    await site.fill('e')
+    const replaced = (await presentTopics(site, ['e'])).get('e')!
+    const saved = savedIn(site, { name: 'e' })
+    const add = saved.add.bind(saved)
+    saved.add = (client) => site.recreate('e').then(() => add(client))
+    for (const _ of ['before the save', 'before the fence'])
+      assert.equal(await saveForDeletion(context, replaced, saved), false)
     site.faults.on(Fetch, async (_, send) => {
       const response = await send()
       for (const { records } of response.responses.flatMap(({ partitions }) => partitions))
@@ -94,6 +105,42 @@ test(
       return response
     })
     await assert.rejects(save('d'), /Cannot save d-\d: /)
+  }),
+)
+
+test(
+  'the replaced offsets of a group are durable, in a file of its own, whatever its name',
+  withSite(async (site) => {
+    const context = { ...site, request: { saveTo: '/new/deep' } }
+    const offsets = [{ topic: 'a', partition: 1, offset: 2 }]
+    const paths = ['a/b.c', 'a b.c', 'x'.repeat(300)].map((groupId) => saveOffsets(context, { groupId, offsets }))
+    const day = new Date(site.time.wallMs()).toISOString().slice(0, 10)
+    assert.match(paths[0]!, new RegExp(`^/new/deep/a-b\\.c-\\w+-${day}T[\\w.-]+\\.csv$`))
+    assert.deepEqual([new Set(paths).size, basename(paths[2]!).length <= 255], [3, true])
+    assert.equal(`${site.disk.afterWorstCrash().readFile(paths[0]!)}`, 'a,1,2\n')
+  }),
+)
+
+test(
+  'a share group is saved as a durable backup of only the topics whose offsets are replaced',
+  withSite(async (site) => {
+    await site.fill('a', 'b')
+    for (const topic of ['a', 'b']) await site.setOffsets('jobs', topic, [1, 2], { share: true })
+    const group = { groupId: 'jobs', offsets: [{ topic: 'a', partition: 0, offset: 0 }] }
+    const save = (saveTo: string) => saveShareGroup({ ...site, request: { saveTo } }, group)
+    const path = await save('/new/deep')
+    const directory = new BackupDirectory(site.disk.afterWorstCrash(), path)
+    const { timeMs, selection, topics, groups } = directory.read(directory.ids()[0]!) as Backup
+    const offsets = groups[0]!.offsets.map(({ topic, partition, offset }) => `${topic}${partition}=${offset}`)
+    assert.deepEqual([selection, topics.length, offsets.sort()], [{ topic: ['a'] }, 1, ['a0=1', 'a1=2']])
+    assert.ok(Math.abs(site.time.wallMs() - timeMs) < 1000)
+    site.disk.replaceFile('/file', Buffer.of())
+    await assert.rejects(save('/file'), (error: Error) => {
+      assert.match(error.message, /--save-to DIRECTORY$/)
+      return error.cause instanceof DiskError
+    })
+    site.faults.reject(DescribeConfigs)
+    await assert.rejects(savedIn(site).add(site.client), { message: 'planted' })
   }),
 )
 

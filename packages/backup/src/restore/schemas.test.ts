@@ -3,10 +3,13 @@ import { test } from 'node:test'
 import { SILENT_LOGGER } from '@ottla/base/logging'
 import { deleteRecords } from '@ottla/client/admin'
 import { RegistryStore } from '@ottla/registry/store'
-import { hidden, live } from '@ottla/registry/testing/entries.ts'
+import { hidden, live, stateOf } from '@ottla/registry/testing/entries.ts'
+import type { Backup } from '../manifest.ts'
 import { check } from '../served-backup.ts'
 import { type RestoreSite, type Target, withSite } from '../testing/restore-site.ts'
 import { alterSettings } from './cluster.ts'
+import type { RestoreRequest } from './request.ts'
+import { subjectsIn } from './schemas.ts'
 
 type Entry = ReturnType<typeof hidden>
 
@@ -24,6 +27,11 @@ async function contentOf({ client }: Target): Promise<string> {
 }
 
 const removed = (subject: string, version: number): Entry => ({ kind: 'version', subject, version, value: null })
+
+test('a subject counts while one of its versions is not deleted', () => {
+  const state = stateOf([hidden('some', 1), live('some', 2), hidden('spent', 3), live('other', 4)])
+  assert.deepEqual(subjectsIn(state, ['s*']), ['some'])
+})
 
 /** The topic a uses the ids 10 and 20, but only one subject is named after it. */
 async function backedUp(site: RestoreSite): Promise<string> {
@@ -73,10 +81,9 @@ test(
     const staging = await site.otherCluster()
     const own = live('own', 2)
     const clashing = { ...own, value: { isDeleted: false, schema: { ...own.value!.schema, text: '{}' } } }
-    await assert.rejects(
-      staging.restore({ topic: ['a'] }, { meanwhile: () => store(staging, clashing) }),
-      /id 20 of Order/,
-    )
+    const refused = (request: RestoreRequest, meanwhile: () => Promise<void>) =>
+      assert.rejects(staging.restore(request, { meanwhile }), /id 20 of Order/)
+    await refused({ topic: ['a'] }, () => refused({ subject: ['Order'] }, () => store(staging, clashing)))
     const { findings } = await staging.plan()
     assert.match(
       findings.obstacles.join(),
@@ -132,13 +139,20 @@ test(
 )
 
 test(
-  'an older backup shows the clash of a deleted schema that compaction has removed',
+  'an older backup shows the clash of a deleted schema that compaction has removed, unless it is foreign or damaged',
   withSite(async (site) => {
-    await backedUp(site)
+    const older = await backedUp(site)
     await deleteAndCompact(site)
     await site.backUp({ full: true })
-    const { findings } = await (await clashingCluster(site)).plan({ topic: ['a'] })
-    assert.match(findings.obstacles.join(), /these mean other schemas: id 20 of Order\. /)
+    const staging = await clashingCluster(site)
+    const findingsOf = async () => (await staging.plan({ topic: ['a'] })).findings
+    assert.match((await findingsOf()).obstacles.join(), /these mean other schemas: id 20 of Order\. /)
+    const { clusterId } = site.directory.read(older) as Backup
+    site.rewrite(older, (backup) => ({ ...backup, clusterId: 'other' }))
+    assert.match((await findingsOf()).warnings.join(), /in its records: id 20\. /)
+    site.rewrite(older, (backup) => ({ ...backup, clusterId }))
+    await site.disk.removeTree(`/backups/${older}/_schemas-0`)
+    assert.match((await findingsOf()).warnings.join(), /in its records: id 20\. /)
   }),
 )
 
@@ -167,5 +181,28 @@ test(
     assert.doesNotMatch((await staging.restore({ topic: ['a'] })).findings.warnings.join(), /schema/)
     await staging.restore({ topic: ['skipped'] })
     assert.equal(await staging.contents(), '_schemas a skipped')
+  }),
+)
+
+test(
+  'the plan lists the ids without a schema in order, and looks for their clashes in the chosen context',
+  withSite(async (site) => {
+    await store(site, live('Old', 1), live('Order', 2), live('Last', 3))
+    await site.send(
+      'a',
+      [30, 15, 20].map((id) => ({ value: Buffer.of(0, 0, 0, 0, id, 1) })),
+    )
+    await store(site, removed('Order', 2), removed('Last', 3))
+    await site.backUp()
+    const staging = await site.otherCluster()
+    const own = live(':.eu.prod:own', 2)
+    await store(staging, { ...own, value: { isDeleted: false, schema: { ...own.value!.schema, text: '{}' } } })
+    const { warnings, obstacles } = (await staging.plan({ topic: ['a'] })).findings
+    assert.match(warnings.join(), /in its records: id 15, id 20 of Order, id 30 of Last\. /)
+    assert.deepEqual(obstacles, [])
+    for (const schemaContext of ['eu.prod', '.eu.prod']) {
+      const { findings } = await staging.plan({ topic: ['a'], schemaContext })
+      assert.match(findings.obstacles.join(), /these mean other schemas: id 20 of :.eu.prod:Order\. /)
+    }
   }),
 )

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { SimulatedDisk } from '../testing/simulated-backups.ts'
 import { StoredLogs } from '../testing/stored-logs.ts'
-import { Staging } from './staging.ts'
+import { type Move, Staging } from './staging.ts'
 import { recordsFrom, type StoredLog } from './stored-log.ts'
 import { cutAt } from './time-cut.ts'
 
-const logs = new StoredLogs()
+const disk = new SimulatedDisk()
+const logs = new StoredLogs(disk)
 const OPTIONS = { topic: 'a', isCompacted: false, partitioner: 'crc32' } as const
 const savedOf = (...topics: string[][]) =>
   topics.map((partitions) => ({ topicId: '', groups: [], logs: partitions.map((text) => logs.of(text)) }))
@@ -24,7 +26,7 @@ test('the committed saved records follow the backup, the earliest topic first, a
     const [first] = await Array.fromAsync(recordsFrom(staged[0]!, 1, logs))
     assert.deepEqual([`${first!.key}`, first!.timestamp], ['k', 7])
   }
-  assert.equal(logs.disk.exists(staged[0]!.segments[1]!.path), false)
+  assert.deepEqual([disk.exists(staged[0]!.segments[1]!.path), disk.openFiles], [false, 0])
 })
 
 test('a shortened batch gets a segment that begins where the one before it ends', async () => {
@@ -42,4 +44,25 @@ test('many saved records fill several batches and segments', async () => {
   const [log] = await staging.stage([logs.of('')], { ...OPTIONS, saved: savedOf([values.join(' ')]) })
   assert.equal(boundsOf(log!), '0-2 2-4 4-5 to 5')
   assert.equal(await logs.text(log!), values.map((value, offset) => `${offset}:${value}`).join(' '))
+})
+
+test('each saved record is reported with its old and its new place, also beyond the first batch', async () => {
+  await using staging = new Staging(logs)
+  const large = 'x'.repeat(200_000)
+  const saved = savedOf([`a . ${large} b c`, 'd'])
+  const moves: string[] = []
+  const onMove = ({ from, to }: Move) => moves.push(`${from.partition}/${from.offset}>${to.partition}/${to.offset}`)
+  const staged = await staging.stage([logs.of('x'), logs.of('y z')], { ...OPTIONS, saved, onMove })
+  assert.deepEqual(moves, ['0/0>0/1', '0/2>0/2', '0/3>0/3', '0/4>0/4', '1/0>1/2'])
+  assert.deepEqual(staged.map(boundsOf), ['0-1 1-5 to 5', '0-2 2-3 to 3'])
+})
+
+test('two restores at once do not share their files', async () => {
+  await using first = new Staging(logs)
+  const [log] = await first.stage([logs.of('')], { ...OPTIONS, saved: savedOf(['a']) })
+  {
+    await using second = new Staging(logs)
+    await second.stage([logs.of('')], { ...OPTIONS, saved: savedOf(['b']) })
+  }
+  assert.equal(await logs.text(log!), '0:a')
 })

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { batchBaseOffset } from '@ottla/protocol/records'
 import { StoredLogs, textOf } from '../testing/stored-logs.ts'
-import { firstRecordOf, hasRecords, holds, recordsFrom } from './stored-log.ts'
+import { batchesFrom, firstRecordOf, hasRecords, holds, lastOffsetBelow, recordsFrom } from './stored-log.ts'
 
 const logs = new StoredLogs()
 
@@ -38,4 +39,31 @@ test('a record is held only with its offset, producer, timestamp, key and value'
   assert.equal(await holds(logs.of('y | 1:k=a@5,z'), record, logs), true)
   const tombstone = logs.of('k=')
   assert.equal(await holds(tombstone, (await firstRecordOf(tombstone, logs))!, logs), true)
+})
+
+test('a read yields no batch that ends before its offset, and opens no earlier file', async () => {
+  const whole = logs.of('a | b c,d | e')
+  const tail = logs.disk.readFile(whole.segments[2]!.path)
+  const log = { ...whole, segments: whole.segments.slice(0, 2), tail }
+  logs.disk.remove(log.segments[0]!.path)
+  const from = (offset: number) => Array.fromAsync(batchesFrom(log, offset, logs), (one) => batchBaseOffset(one, 0))
+  assert.deepEqual(await Array.fromAsync([1, 3, 4, 5], from), [[1, 2, 4], [2, 4], [4], []])
+})
+
+for (const [name, text, untilOffset, expected, startOffset = 0] of [
+  ['inside a batch', 'a b,c,d', 3, 2],
+  ['before a marker and a gap', 'a 1:b 1+ . c', 4, 1],
+  ['far before the offset', `a b ${'. '.repeat(1500)}c`, 1502, 1],
+  ['not among the deleted records', 'a b 1+', 3, null, 2],
+  ['not at the offset itself', '_ a', 1, null],
+] as const) {
+  test(`the last record below an offset is found ${name}`, async () => {
+    assert.equal(await lastOffsetBelow(logs.of(text, { startOffset }), untilOffset, logs), expected)
+  })
+}
+
+test('the search for the last record does not read a long log from its start', async () => {
+  const log = logs.of(`a | ${'. '.repeat(1500)}b`)
+  logs.disk.remove(log.segments[0]!.path)
+  assert.equal(await lastOffsetBelow(log, log.endOffset, logs), 1501)
 })

@@ -36,6 +36,13 @@ for (const [settings, limits] of [
   })
 }
 
+test('the limits of the backup apply if the cluster tells no defaults', () => {
+  const stored = { settings: { 'retention.ms': '5' }, inherited: DEFAULTS } as unknown as TopicBackup
+  const segments = [{ path: '', baseOffset: 0, endOffset: 1, bytes: 1, oldestMs: 0 }]
+  const topic = { stored, settings: {}, logs: [{ startOffset: 0, endOffset: 1, segments }] }
+  assert.deepEqual(exceededLimits(topic, { defaults: new Map(), nowMs: 100 }), ['retention.ms'])
+})
+
 test(
   'records that would expire at once stop the restore, and the advice changes only their topic',
   withSite(async (site) => {
@@ -48,6 +55,11 @@ test(
     await assert.rejects(
       site.restore(),
       /^Error: Retention will delete restored records of old at once.*add --set old:retention.ms=-1$/,
+    )
+    const settings = [{ topic: 'young', name: 'retention.ms', value: '0' }]
+    assert.match(
+      (await site.plan({ settings })).findings.obstacles.join(),
+      /of old, young at once.*add --set old:retention.ms=-1 --set young:retention.ms=-1$/,
     )
     const accepted = (await site.plan({ allowExpiry: true })).findings
     assert.deepEqual(
@@ -82,6 +94,10 @@ test(
         (await other.plan({ topic: ['a'], as: 'c', settings: set(name) })).topics[0]!.settings['retention.ms'],
         '5',
       )
+    const protecting = [{ topic: 'b', name: 'deletion.protection', value: 'true' }]
+    const { notes } = (await other.plan({ settings: protecting })).findings
+    assert.deepEqual(notes, ['b: deletion.protection=true instead of the default'])
+    assert.equal((await other.plan({ topic: ['_schemas'], settings: set(null) })).topics.length, 1)
     await assert.rejects(other.plan({ settings: set('typo') }), /--set names typo, but no such topic is restored/)
   }),
 )

@@ -13,19 +13,20 @@ import {
   listConfigResources,
   listTopics,
 } from '@ottla/client/admin'
+import type { BrokerConnection } from '@ottla/client/connection'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { FIRST } from '@ottla/client/testing/two-brokers.ts'
 import { MemoryStore, StoreView } from '@ottla/metadata/memory'
 // Simulated time does not wait for a lazily loaded module.
 import '@ottla/broker/testing/linked-clusters.ts'
-import type { BackupDirectory } from '../directory.ts'
-import type { Settings } from '../manifest.ts'
+import type { Destination } from '../destination.ts'
+import { type Backup, encodeManifest, SCHEMAS_TOPIC, type Settings } from '../manifest.ts'
 import { overridesOf } from '../restore/cluster.ts'
 import { type ExecuteOptions, executeRestore } from '../restore/execute.ts'
 import { planRestore, type RestorePlan } from '../restore/plan.ts'
 import type { RestoreRequest } from '../restore/request.ts'
 import { check } from '../served-backup.ts'
-import { hookedClient, rowsOf } from './backup-fixture.ts'
+import { rowsOf } from './backup-fixture.ts'
 import { type SimulatedBackups, withBackups } from './simulated-backups.ts'
 
 export type RestoreSite = ReturnType<typeof siteOf>
@@ -38,8 +39,11 @@ export interface CommandOptions extends ExecuteOptions {
   readonly meanwhile?: (plan: RestorePlan) => unknown
   readonly signal?: AbortSignal
   /** Default: the site's backups. */
-  readonly directory?: BackupDirectory
+  readonly directory?: Destination
 }
+
+/** Several callers share these requests, so a caller's signal ends only its wait. */
+const SHARED_APIS = ['FindCoordinator']
 
 /** Returns the body of a test. */
 export function withSite(scenario: (site: RestoreSite) => Promise<void>): ReturnType<typeof withBackups> {
@@ -58,6 +62,29 @@ export function dyingAt(api: string, count = 1): (api: string) => void {
   }
 }
 
+/** Returns a hook that runs `act` before the `count`th request of this API. */
+export function before(api: string, count: number, act: () => unknown): (api: string) => unknown {
+  let seen = 0
+  return (name) => name === api && ++seen === count && act()
+}
+
+/** Awaits the hook before each request of the client. */
+function watch(client: Client, hook: (api: string, signal: AbortSignal | undefined) => Promise<void>): void {
+  const watched = new WeakSet<BrokerConnection>()
+  const watching = (connection: BrokerConnection): BrokerConnection => {
+    if (watched.has(connection)) return connection
+    watched.add(connection)
+    const send = connection.request.bind(connection)
+    const request = (...call: Parameters<typeof send>) => hook(call[0].name, call[2]?.signal).then(() => send(...call))
+    return Object.assign(connection, { request })
+  }
+  const { connections } = client
+  const any = connections.any.bind(connections)
+  const to = connections.to.bind(connections)
+  connections.any = (...values) => any(...values).then(watching)
+  connections.to = (...values) => to(...values).then(watching)
+}
+
 function siteOf(backups: SimulatedBackups, stack: AsyncDisposableStack) {
   let count = 0
   return {
@@ -67,6 +94,11 @@ function siteOf(backups: SimulatedBackups, stack: AsyncDisposableStack) {
     async backUp(options: Parameters<SimulatedBackups['create']>[0] = {}): Promise<string> {
       await backups.time.sleep(1000)
       return (await backups.create(options)).backup.id
+    },
+    /** Replaces the manifest of a backup. */
+    rewrite(id: string, change: (backup: Backup) => Backup): void {
+      const changed = change(backups.directory.read(id) as Backup)
+      backups.disk.replaceFile(`/backups/${id}/manifest.json`, encodeManifest(changed))
     },
     /** Starts an empty cluster with one broker. */
     async otherCluster(more: Settings = {}): Promise<Target> {
@@ -100,25 +132,36 @@ function servingPorts(ports: ReturnType<typeof portsOf>) {
 }
 
 function targetOf(backups: SimulatedBackups, { client, bootstrap }: { client: Client; bootstrap: string }) {
-  const command = async (request: RestoreRequest, options: CommandOptions | null) => {
+  const command = async (request: RestoreRequest, options: CommandOptions, { isPlan = false } = {}) => {
     const ports = portsOf(backups, 'operator')
     let hook: CommandOptions['hook']
-    await using own = await hookedClient(bootstrap, async (api) => void (await hook?.(api)), ports)
+    await using own = await openClient({ bootstrap, ports })
+    const unstoppable = new Set<string>()
+    watch(own, async (api, signal) => {
+      if (signal === undefined && !SHARED_APIS.includes(api)) unstoppable.add(api)
+      await hook?.(api)
+    })
     const listen = { host: 'operator', port: 9092 }
-    const signal = options?.signal ?? backups.signal
-    const directory = options?.directory ?? backups.directory
+    const signal = options.signal ?? backups.signal
+    const directory = options.directory ?? backups.directory
     const context = { client: own, directory, request: { listen, ...request }, signal, ports: servingPorts(ports) }
     const plan = await planRestore(context)
-    if (options === null) return { plan, problems: [], savedOffsets: new Map<string, string>() }
     await options.meanwhile?.(plan)
     hook = options.hook
-    return { plan, ...(await executeRestore(context, plan, options)) }
+    const result = isPlan
+      ? { problems: [], savedOffsets: new Map<string, string>() }
+      : await executeRestore(context, plan, options)
+    // The registry's store sends its requests without a signal.
+    const hasRegistry = (directory.read(plan.backup.id) as Backup).topics.some(({ name }) => name === SCHEMAS_TOPIC)
+    assert.ok(hasRegistry || unstoppable.size === 0, `Ctrl-C would not end these requests: ${[...unstoppable]}`)
+    return { plan, ...result }
   }
   const application = (clientId = 'shop') => openClient({ bootstrap, clientId, ports: portsOf(backups, clientId) })
   return {
     client,
     application,
-    plan: async (request: RestoreRequest = {}) => (await command(request, null)).plan,
+    plan: async (request: RestoreRequest = {}, options: CommandOptions = {}) =>
+      (await command(request, options, { isPlan: true })).plan,
     execute: (request: RestoreRequest, options: CommandOptions = {}) => command(request, options),
     async restore(request: RestoreRequest = {}, options: CommandOptions = {}): Promise<RestorePlan> {
       const { plan, problems } = await command(request, options)
