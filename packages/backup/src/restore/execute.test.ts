@@ -114,7 +114,7 @@ test(
   'a lost response to the creation of a mirror does not fail the restore',
   withSite(async (site) => {
     await deleted(site)
-    await site.restore({}, { meanwhile: () => site.faults.loseResponse(CreateTopics) })
+    await site.restore({}, { hook: before('CreateTopics', 1, () => site.faults.loseResponse(CreateTopics)) })
     assert.equal(await site.values('a'), 'a b c | d e')
   }),
 )

@@ -2,11 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { Settings } from '../manifest.ts'
 import { type RestoreSite, recordsOf, withSite } from '../testing/restore-site.ts'
 import { StoredLogs } from '../testing/stored-logs.ts'
 import { type PresentTopic, presentTopics } from './cluster.ts'
-import { compareLast, type Facts, factsOf, historyOf, refusalOf, verdictOf } from './existing.ts'
+import { compareLast, type Facts, factsOf, historyOf, presentKeys, refusalOf, verdictOf } from './existing.ts'
 import type { StoredLog } from './stored-log.ts'
 
 const NEW: Facts = { history: 'none', link: null, looksAutoCreated: true, isProtected: false }
@@ -36,6 +37,13 @@ test('a refusal has one line for each reason, with all its topics', () => {
   assert.match(refusalOf(refused, ['Hint']).message, /^Topics exist already.*\nt0, t2: Choose .*\nt1: It is .*\nHint$/)
 })
 
+test('the refusal of a mirror names its link, or the backup of the restore that it belongs to', () => {
+  const messageOf = (link: string) =>
+    refusalOf([{ verdict: 'mirror', present: { name: 'a', link } as PresentTopic }], []).message
+  assert.match(messageOf('old'), /a: It is a mirror of the link old\. /)
+  assert.match(messageOf('ottla-restore-2027-01-01T00-00-00Z-1f'), /again, with --backup 2027-01-01T00-00-00Z$/)
+})
+
 /** Compares the cluster's topic a with a topic of a backup that has another id. */
 async function comparisonOf(site: RestoreSite, logs: readonly StoredLog[], settings: Settings = {}) {
   const stored = { name: 'a', topicId: 'old', replicationFactor: 1, settings, inherited: {} }
@@ -49,6 +57,9 @@ test(
     const logs = new StoredLogs(site.disk)
     await site.createTopic('a')
     await site.send('a', recordsOf('0:a@0 0:b@0 0:c@0 1:d@0 1:e@0 1:f@0'), { acks: 1 })
+    const { stored, present } = await comparisonOf(site, [])
+    const live = { stored: { ...stored, topicId: present.topicId }, present, logs: [], isOriginalCluster: true }
+    assert.deepEqual(await factsOf(context, live), { ...NEW, history: 'same', looksAutoCreated: false })
     await deleteRecords(site.client, [{ topic: 'a', partition: 1, beforeOffset: 1 }])
     // A record in parentheses is below the start offset.
     const logOf = (text: string) => logs.of(text.replaceAll(/[()]/g, ''), { startOffset: text.split('(').length - 1 })
@@ -75,8 +86,6 @@ test(
       ['d e f', 1, 0, 'same'],
     ] as const)
       assert.equal(await compareLast(context, logOf(text), { topic: 'a', partition: 1, from, until }), expected, text)
-    const foreign = await comparisonOf(site, [logOf('x')])
-    assert.equal((await factsOf(context, { ...foreign, isOriginalCluster: true })).looksAutoCreated, false)
   }),
 )
 
@@ -111,7 +120,17 @@ test(
       assert.equal(await historyOf(context, await comparisonOf(site, logs, settings)), history, JSON.stringify(logs))
     const { present, ...rest } = await comparisonOf(site, [empty(2, 2)])
     assert.equal(await historyOf(context, { ...rest, present: { ...present, settings: compact } }), 'none')
-    assert.equal(await compareLast(context, withRecord, { topic: 'a', partition: 0, from: 2, until: 3 }), 'missing')
+    const compare = (signal: AbortSignal) =>
+      compareLast({ ...context, signal }, withRecord, { topic: 'a', partition: 0, from: 2, until: 3 })
+    assert.equal(await compare(site.signal), 'missing')
+    for (const read of [compare, (signal: AbortSignal) => presentKeys({ ...site, signal }, present).next()]) {
+      const stop = new AbortController()
+      site.faults.on(Fetch, (_, send) => {
+        stop.abort(new Error('Interrupted'))
+        return send()
+      })
+      await assert.rejects(read(stop.signal), /Interrupted/)
+    }
   }),
 )
 

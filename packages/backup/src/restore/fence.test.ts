@@ -89,3 +89,15 @@ test(
     assert.equal(site.time.monotonicMs() - startMs, 1000)
   }),
 )
+
+test(
+  'a broker with the id 0 applies a fence, and a lift brings back the limit that the topic had',
+  withSite(async (site) => {
+    const other = await site.otherCluster({ 'node.id': '0' })
+    await other.createTopic('a', { configs: { 'max.message.bytes': '900' } })
+    const cluster = { ...site, client: other.client }
+    const topic = (await presentTopics(cluster, ['a'])).get('a')!
+    assert.deepEqual([await fence(cluster, topic), await liftFence(cluster, topic)], [[0, 0], true])
+    assert.deepEqual(await other.settings('a'), { 'max.message.bytes': '900' })
+  }),
+)

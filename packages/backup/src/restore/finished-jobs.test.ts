@@ -75,9 +75,13 @@ async function reopen(
     })
     return { name, stored, logs } as unknown as ChosenTopic
   })
+  await disk.removeTree('/b/unread-0')
   const findings = new Findings()
   const [result] = await reopenCutJobs(context, { backup: { id: 'b', groups: [group] } as never, topics }, findings)
-  return { rows: result!.offsets.map(textOf), count: Number(/: (\d+) of its/.exec(findings.notes.join())?.[1] ?? 0) }
+  return {
+    rows: result!.offsets.map(textOf),
+    count: findings.notes.length && Number(/: ([1-9]) of its/.exec(findings.notes.join())![1]),
+  }
 }
 
 for (const [name, mails, dead, before, after, count] of [
@@ -113,7 +117,7 @@ for (const [name, mails, dead, before, after, count] of [
   })
 }
 
-test('a job is reopened only in its own topic, and for the groups that read it', async () => {
+test('a job is reopened only in its own topic, and no other topic is read', async () => {
   const offsets = [rowOf('2', 0), rowOf('2', 0, 'letters')]
   const topics = { mails: ['j j | 0/0'], letters: ['j j |'], unread: ['j j | 0/1'] }
   assert.deepEqual(await reopen(topics, groupOf([], { offsets })), { rows: ['0 1', '2'], count: 1 })

@@ -157,6 +157,9 @@ test(
       assert.deepEqual([findings.obstacles.length, groups[0]!.offsets.length], fits ? [0, 1] : [1, 0])
     }
     site.rewrite(id, (backup) => ({ ...backup, groups: [groupOf('new', 'a0=1')] }))
+    // The offsets of a live topic need neither its files nor the permission to read the group's settings.
+    await site.disk.removeTree(`/backups/${id}/a-0`)
+    await site.deny('describeConfigs group new')
     const { savedOffsets } = await site.execute({ group: ['new'] })
     assert.deepEqual([savedOffsets.size, await site.offsets('new')], [0, 'a0=1'])
   }),

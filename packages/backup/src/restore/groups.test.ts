@@ -300,5 +300,11 @@ test(
     await passMarkers(site, { ...JOBS, settings: { [DEAD_TOPIC]: 'a' } }, ENDS)
     const [row] = (await listShareOffsets(new Coordinator(site.client, 'jobs'), { withFinished: true }))!
     assert.deepEqual([row!.lag, await site.offsets(retrying)], [1, 'a0=4 a1=1'])
+    await site.join('running', 'a')
+    site.faults.reject(WriteShareGroupState)
+    await assert.doesNotReject(
+      passMarkers(site, { ...JOBS, groupId: 'running' }, ENDS),
+      'A running group is left alone',
+    )
   }),
 )

@@ -8,12 +8,16 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
-import { type RestoreSite, withSite } from '../testing/restore-site.ts'
+import { before, type RestoreSite, withSite } from '../testing/restore-site.ts'
 import { StoredBackups } from '../testing/stored-logs.ts'
 import { presentTopics } from './cluster.ts'
 import { backupIdOf, linkNameOf, RestoreLink } from './link.ts'
 import type { PlannedTopic } from './topic-plan.ts'
+
+/** The source of a setting in DescribeConfigs, if the topic overrides it. */
+const TOPIC_SOURCE = 1
 
 test('the name of a link tells the backup, and differs with the topics, --as and --until, but not with the time', () => {
   const backup = new StoredBackups().add({ a: '', b: '' })
@@ -68,16 +72,26 @@ test(
 )
 
 test(
-  'a rejected mirror fails the restore, and leaves nothing',
+  'a rejected or deleted mirror fails the restore, and leaves nothing',
   withSite(async (site) => {
     await deleted(site)
-    const meanwhile = () =>
+    const rejecting = () =>
       site.faults.once(CreateTopics, async (request, send) => {
         const response = await send({ ...request, validateOnly: true })
         setError(response.topics[0], 'POLICY_VIOLATION')
         return response
       })
-    await assert.rejects(site.restore({}, { meanwhile }), { error: 'POLICY_VIOLATION' })
+    await assert.rejects(site.restore({}, { hook: before('CreateTopics', 1, rejecting) }), {
+      error: 'POLICY_VIOLATION',
+    })
+    const deleting = () =>
+      site.faults.once(CreateTopics, async (_, send) => {
+        const response = await send()
+        await site.deleteTopic('a')
+        return response
+      })
+    const hook = (api: string) => (api === 'CreateTopics' ? deleting() : site.time.sleep(3000))
+    await assert.rejects(site.restore({}, { hook }), /The topic a was deleted during the restore/)
     assert.equal(await site.contents(), '')
   }),
 )
@@ -172,5 +186,25 @@ test(
     assert.deepEqual([await link.isCopied(present), await link.isCopied(new Map([...present].reverse()))], [true, true])
     present.delete('a')
     await assert.rejects(link.isCopied(present), /had copied a, which has been deleted/)
+  }),
+)
+
+test(
+  'a promotion is requested once, and a mirror that stays one is named',
+  withSite(async (site) => {
+    await site.fill('a')
+    site.faults.on(DescribeConfigs, async (_, send) => {
+      const [result] = (await send()).results
+      const configs = Object.entries({ 'mirror.link': 'link', 'mirror.promote': 'now' }).map(([name, value]) => {
+        return { ...result!.configs[0]!, name, value, configSource: TOPIC_SOURCE }
+      })
+      await site.time.sleep(10_000)
+      return { results: [{ ...result, configs }] }
+    })
+    site.faults.reject(IncrementalAlterConfigs)
+    await assert.rejects(
+      new RestoreLink(site, { name: 'link', topics: ['a'] }).promote([]),
+      /a did not become writable/,
+    )
   }),
 )

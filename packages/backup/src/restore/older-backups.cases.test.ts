@@ -85,6 +85,7 @@ test('the last whole backup is one that has all needed topics intact, whatever e
   assert.match(obstacleOf(backups.add({ a: damaged })), /a-0: Bad\. To leave out a topic/)
   backups.add({ a: 'x', b: 'x', other: damaged })
   backups.add({ a: 'x', other: 'x' })
+  backups.add({ a: 'x', b: damaged })
   assert.match(obstacleOf(backups.add({ a: damaged, b: 'x' })), /For the last whole one, add --backup #1\. /)
 })
 

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { SimulatedDisk } from '../testing/simulated-backups.ts'
 import { StoredLogs } from '../testing/stored-logs.ts'
 import { type Move, Staging } from './staging.ts'
-import { recordsFrom, type StoredLog } from './stored-log.ts'
+import { batchesFrom, recordsFrom, type StoredLog } from './stored-log.ts'
 import { cutAt } from './time-cut.ts'
 
 const disk = new SimulatedDisk()
@@ -55,6 +55,7 @@ test('each saved record is reported with its old and its new place, also beyond 
   const staged = await staging.stage([logs.of('x'), logs.of('y z')], { ...OPTIONS, saved, onMove })
   assert.deepEqual(moves, ['0/0>0/1', '0/2>0/2', '0/3>0/3', '0/4>0/4', '1/0>1/2'])
   assert.deepEqual(staged.map(boundsOf), ['0-1 1-5 to 5', '0-2 2-3 to 3'])
+  assert.equal((await Array.fromAsync(batchesFrom(staged[0]!, 1, logs))).length, 3, 'Small records share a batch')
 })
 
 test('two restores at once do not share their files', async () => {
@@ -65,4 +66,11 @@ test('two restores at once do not share their files', async () => {
     await second.stage([logs.of('')], { ...OPTIONS, saved: savedOf(['b']) })
   }
   assert.equal(await logs.text(log!), '0:a')
+})
+
+test('a log that gets no records is not read', async () => {
+  await using staging = new Staging(logs)
+  const log = logs.of('k=a')
+  disk.remove(log.segments[0]!.path)
+  assert.deepEqual(await staging.stage([log], { ...OPTIONS, saved: [] }), [log])
 })

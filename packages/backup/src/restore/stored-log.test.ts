@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { batchBaseOffset } from '@ottla/protocol/records'
+import { BATCH_OVERHEAD, batchBaseOffset, headerToRewrite, writeBatchHeader } from '@ottla/protocol/records'
 import { StoredLogs, textOf } from '../testing/stored-logs.ts'
 import { batchesFrom, firstRecordOf, hasRecords, holds, lastOffsetBelow, recordsFrom } from './stored-log.ts'
 
@@ -10,6 +10,14 @@ test('only the records of committed transactions are read, whatever follows them
   assert.equal(await logs.text(logs.of('1:a 2:b c | 2- 1+ 1:d 2:e | 1- 2+ _ 1:f g')), '0:a 2:c 6:e 11:g')
   assert.equal(await logs.text(logs.of('1:a 1+ 1:b 1+ 1:c 1-')), '0:a 2:b')
   assert.equal(await logs.text(logs.of('1:a,b 1- 1:c,d 1+', { startOffset: 4 })), '4:d')
+})
+
+test('a marker whose record compaction has removed is passed over', async () => {
+  const { segments, ...bounds } = logs.of('a | 1+')
+  const marker = logs.disk.readFile(segments[1]!.path)
+  const tail = Buffer.alloc(BATCH_OVERHEAD)
+  writeBatchHeader(tail, 0, { ...headerToRewrite(marker, 0), sizeBytes: tail.length, recordCount: 0 })
+  assert.equal(await logs.text({ ...bounds, segments: segments.slice(0, 1), tail }), '0:a')
 })
 
 test('a read begins at any offset, and ends with the part of a file that belongs to the log', async () => {

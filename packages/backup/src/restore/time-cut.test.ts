@@ -45,6 +45,7 @@ test('a shortened batch is valid, and keeps its producer and its compression', a
     assert.deepEqual([baseOffset, lastOffset, recordCount, maxTimestampMs, producerId], [1, 2, 2, 3, 7])
     assert.deepEqual([checkCrc(log.tail!, 0), compressionOf(attributes)], [true, number])
   }
+  assert.equal(readBatchHeader((await cutAt(logs.of('a@0,b@5'), 5, logs)).log.tail!, 0).maxTimestampMs, 0)
 })
 
 test('the offsets that compaction has emptied are counted from any offset', async () => {
