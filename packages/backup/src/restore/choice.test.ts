@@ -37,4 +37,7 @@ test('the search for a group or a subject does not pass over a damaged backup, u
   const backup = backups.directory.ids()[1]!
   assert.deepEqual([await find(3000), await find(1000, { backup }), await find(0, { backup })], ['#3', '#1', null])
   await assert.rejects(find(1000), /manifest.json is missing/)
+  assert.deepEqual([await find(4000, { untilMs: 4000 }), await find(1000, { backup, untilMs: 0 })], ['#3', '#1'])
+  await backups.lose(backups.add({}), 'manifest.json')
+  assert.equal(await find(1000, { backup }), '#1')
 })

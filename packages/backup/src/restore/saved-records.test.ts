@@ -128,14 +128,17 @@ test(
     for (const topic of ['a', 'b']) await site.setOffsets('jobs', topic, [1, 2], { share: true })
     const group = { groupId: 'jobs', offsets: [{ topic: 'a', partition: 0, offset: 0 }] }
     const save = (saveTo: string) => saveShareGroup({ ...site, request: { saveTo } }, group)
+    // The user has just created this directory, so its name is not durable yet.
+    site.disk.makeDirectory('/new/deep')
     const path = await save('/new/deep')
     const directory = new BackupDirectory(site.disk.afterWorstCrash(), path)
     const { timeMs, selection, topics, groups } = directory.read(directory.ids()[0]!) as Backup
     const offsets = groups[0]!.offsets.map(({ topic, partition, offset }) => `${topic}${partition}=${offset}`)
     assert.deepEqual([selection, topics.length, offsets.sort()], [{ topic: ['a'] }, 1, ['a0=1', 'a1=2']])
+    assert.deepEqual([groups[0]!.isShare, topics[0]!.partitions.map(({ endOffset }) => endOffset)], [true, [4, 4]])
     assert.ok(Math.abs(site.time.wallMs() - timeMs) < 1000)
-    site.disk.replaceFile('/file', Buffer.of())
-    await assert.rejects(save('/file'), (error: Error) => {
+    site.disk.failNext({ operation: 'rename', code: 'EIO' })
+    await assert.rejects(save('/failing'), (error: Error) => {
       assert.match(error.message, /--save-to DIRECTORY$/)
       return error.cause instanceof DiskError
     })

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setError } from '@ottla/client/testing/intercepts.ts'
+import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import type { Settings, TopicBackup } from '../manifest.ts'
 import { recordsOf, withSite } from '../testing/restore-site.ts'
 import { exceededLimits } from './topic-plan.ts'
@@ -108,6 +110,12 @@ test(
     await site.createTopic('a')
     await site.backUp()
     await assert.rejects(site.plan({ topic: ['a'], as: 'no spaces' }), { error: 'INVALID_TOPIC_EXCEPTION' })
+    site.faults.on(CreateTopics, async (_, send) => {
+      const response = await send()
+      if (response.topics[0]!.name === 'banned') setError(response.topics[0], 'POLICY_VIOLATION')
+      return response
+    })
+    await assert.rejects(site.plan({ topic: ['a'], as: 'banned' }), { error: 'POLICY_VIOLATION' })
     await site.deleteTopic('a')
     for (const _ of ['deleted', 'recreated']) {
       await assert.rejects(
