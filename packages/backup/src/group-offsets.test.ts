@@ -25,7 +25,7 @@ for (const [name, given, expected, { damage = undefined as string | undefined, i
   ['an offset below the start moves there', '3 ?', '10 ?'],
   ['finished records below the start are dropped', '3 5-6 8-10 13-19', '10 10-10 13-19'],
   ['an offset beyond the end starts again', '21', '10 ?'],
-  ['a finished record beyond the end starts again', '12 14-14 20-20', '10 ?'],
+  ['a finished record beyond the end starts again', '12 14-14 16-16 20-20', '10 ?'],
   ['progress in a replaced topic starts again', '12 14-14', '10 ?', { isReplaced: true }],
   ['an offset beyond the damage moves to the end', '25 ?', '20 ?', { damage: 'x' }],
   ['finished records beyond the damage are dropped', '12 14-14 19-22 24-25', '12 14-14 19-19', { damage: 'x' }],

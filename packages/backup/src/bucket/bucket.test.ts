@@ -3,11 +3,10 @@ import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import { os } from '@ottla/base'
-import { bytesSource, type ObjectFailure, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import { bytesSource, type ObjectFailure, type ObjectStore } from '@ottla/base/objects'
 import { newestComplete } from '../destination.ts'
 import { bytesOf } from '../manifest.ts'
-import { overriding } from '../overriding.ts'
-import { copyLogs, HOUR_MS, MemoryBucket, segmentsOf, URL } from '../testing/memory-buckets.ts'
+import { copyLogs, failing, HOUR_MS, MemoryBucket, segmentsOf, URL } from '../testing/memory-buckets.ts'
 import { SimulatedDisk } from '../testing/simulated-backups.ts'
 import { writeBackup } from '../testing/written-backups.ts'
 import { Verifier } from '../verification.ts'
@@ -16,18 +15,15 @@ import { TOMBSTONE } from './objects.ts'
 const { signal } = new AbortController()
 const [FIRST, SECOND, THIRD] = [0, 1, 2].map((second) => `1970-01-01T00-00-0${second}Z`) as [string, string, string]
 const upTo = (endOffset: number, startOffset = 0) => ({ startOffset, endOffset })
-const failing = (failure: ObjectFailure) => () => Promise.reject(new ObjectStoreError(`It is ${failure}`, failure))
-const openWith = (bucket: MemoryBucket, overrides: Partial<ObjectStore>) =>
-  bucket.open({ store: overriding<ObjectStore>(bucket.store, overrides) })
 
 /** Makes a backup that shares nothing, and keeps only that one. */
 async function replaceAll(bucket: MemoryBucket, overrides: Partial<ObjectStore> = {}) {
-  return await (await copyLogs(openWith(bucket, overrides), upTo(1), { full: true })).prune(1)
+  return await (await copyLogs(bucket.openWith(overrides), upTo(1), { full: true })).prune(1)
 }
 
 test('a later run uploads only what is new, deletes nothing, and --keep leaves only what the backups need', async () => {
   const bucket = new MemoryBucket()
-  for (const end of [2, 3]) await copyLogs(openWith(bucket, { delete: () => assert.fail() }), upTo(end))
+  for (const end of [2, 3]) await copyLogs(bucket.openWith({ delete: () => assert.fail() }), upTo(end))
   const { prune } = await copyLogs(bucket.open(), upTo(4, 2))
   assert.equal((await bucket.keys('segments/')).length, 6)
   assert.deepEqual(await prune(1), { removed: [FIRST, SECOND], spared: [] })
@@ -61,7 +57,8 @@ test('a manifest that cannot be read protects everything', async () => {
     const { removed, spared } = await replaceAll(bucket, { get })
     assert.deepEqual([removed, [...new Set(before).difference(new Set(await bucket.keys()))]], [[], []])
     const reason =
-      { denied: 'It is denied', absent: `${URL}/${key} is missing` }[`${content}`] ?? `${URL}/${key} is damaged: [a-z]`
+      { denied: 'It is denied', absent: `${URL}/${key} is missing` }[`${content}`] ??
+      `${URL}/${key} is damaged: [a-z][^:]*$`
     assert.match(`${spared}`, new RegExp(`^--keep has removed nothing, because ${reason}`))
   }
 })
@@ -86,7 +83,7 @@ test('a run that fails delays no removal, and lists no backup', async () => {
   await copyLogs(bucket.open(), upTo(1))
   const put: ObjectStore['put'] = (key, ...rest) =>
     key.includes('b-0') ? failing('full')() : bucket.store.put(key, ...rest)
-  await assert.rejects(copyLogs(openWith(bucket, { put }), upTo(2)), { failure: 'full' })
+  await assert.rejects(copyLogs(bucket.openWith({ put }), upTo(2)), { failure: 'full' })
   assert.deepEqual(await replaceAll(bucket), { removed: [FIRST], spared: [] })
   await bucket.store.put('segments/1970-01-01T00-00-03Z/0-a-0.log', bytesSource(Buffer.of(1)))
   await assert.rejects(copyLogs(bucket.open(), upTo(2)), /0-a-0.log already exists/)
@@ -111,10 +108,10 @@ test('a store that ignores conditions or the order of keys is rejected, and an o
   for (const end of [1, 2]) await copyLogs(bucket.open(), upTo(end))
   await assert.rejects(replaceAll(bucket, { put: (key, source) => store.put(key, source) }), /ignores the condition/)
   const put: ObjectStore['put'] = (...values) => store.put(...values).catch(failing('denied'))
-  await copyLogs(openWith(bucket, { put }), upTo(3), { nowMs: HOUR_MS })
-  await assert.rejects(openWith(bucket, { list: (prefix) => store.list(prefix) }).refresh(), /in key order/)
+  await copyLogs(bucket.openWith({ put }), upTo(3), { nowMs: HOUR_MS })
+  await assert.rejects(bucket.openWith({ list: (prefix) => store.list(prefix) }).refresh(), /in key order/)
   for (const method of ['list', 'get'])
-    await assert.rejects(openWith(bucket, { [method]: failing('unavailable') }).refresh(), { failure: 'unavailable' })
+    await assert.rejects(bucket.openWith({ [method]: failing('unavailable') }).refresh(), { failure: 'unavailable' })
 })
 
 test('a missing or changed object is named, and an outage is no damage', async () => {
@@ -125,7 +122,7 @@ test('a missing or changed object is named, and an outage is no damage', async (
   await bucket.store.put(b, bytesSource(Buffer.alloc(3)))
   await bucket.store.put(c, bytesSource(Buffer.alloc(70)))
   let get = bucket.store.get.bind(bucket.store)
-  const reader = openWith(bucket, { get: (key, range) => get(key, range) })
+  const reader = bucket.openWith({ get: (key, range) => get(key, range) })
   await reader.refresh({ withSegments: true })
   await bucket.store.delete([d])
   assert.deepEqual(await new Verifier(reader, { signal }).problemsOf(backup), [
@@ -168,7 +165,7 @@ test('uploads overlap, up to a number and a size', async () => {
     let count = 0
     const put: ObjectStore['put'] = (key, ...rest) =>
       key.startsWith('segments/') && ++count > 0 ? held.promise : bucket.store.put(key, ...rest)
-    await using writing = await openWith(bucket, { put }).beginWriting(0)
+    await using writing = await bucket.openWith({ put }).beginWriting(0)
     const finishing = Array.from({ length: expected + 1 }, () => {
       const segment = writing.sink.create('a-0', 0)
       segment.write(Buffer.alloc(bytes), 0)
@@ -185,7 +182,7 @@ test('uploads overlap, up to a number and a size', async () => {
 test('the age is that of the newest backup that is complete, readable and not from the future', async () => {
   const bucket = new MemoryBucket()
   const read: string[] = []
-  const reader = openWith(bucket, { get: (key, range) => bucket.store.get(read[read.push(key) - 1]!, range) })
+  const reader = bucket.openWith({ get: (key, range) => bucket.store.get(read[read.push(key) - 1]!, range) })
   assert.equal(await newestComplete(reader, 0), null)
   for (const fields of [{}, { timeMs: 600_000 }, { groupDamage: ['Lost'] }, { timeMs: 600_001 }, {}])
     await writeBackup(bucket.open(), fields)
@@ -228,6 +225,7 @@ test('a download states and checks its space, outlasts the backup, and replaces 
 test('partitions with few new records are copied together, and share the memory of four with many', async () => {
   await using writing = await new MemoryBucket().open().beginWriting(0)
   const { sink } = writing
+  assert.equal(sink.segmentBytesMax / 2 ** 20, 16)
   for (const [partitions, offsets, length, mebibytes] of [
     [128, 512, 128, 0.5],
     [128, 8192, 8, 8],
@@ -247,7 +245,7 @@ test('a run takes no id whose backup has come and gone, and shares only with the
     for (; others > 0; others--) await replaceAll(bucket)
     return await bucket.store.put(...values)
   }
-  assert.equal((await copyLogs(openWith(bucket, { put }), upTo(2))).backup.id, THIRD)
+  assert.equal((await copyLogs(bucket.openWith({ put }), upTo(2))).backup.id, THIRD)
   await bucket.store.put('manifests/2037-01-01T00-00-00Z', bytesSource(TOMBSTONE))
   const writer = bucket.open()
   await using writing = await writer.beginWriting(0)
@@ -292,7 +290,7 @@ test('a large segment is read in ranges, and only once for all backups that shar
     if (key.startsWith('segments/')) count++
     return bucket.store.get(key, range)
   }
-  const reader = openWith(bucket, { get })
+  const reader = bucket.openWith({ get })
   await reader.refresh({ withSegments: true })
   const verifier = new Verifier(reader, { signal })
   for (const _ of [1, 2]) assert.deepEqual(await verifier.problemsOf(backup), [])
@@ -304,7 +302,7 @@ test('a reader lists only the manifests, and reads no tombstone, but a manifest 
   for (const end of [1, 2]) await (await copyLogs(bucket.open(), upTo(end))).prune(2)
   await bucket.store.put(`manifests/${FIRST}`, bytesSource(TOMBSTONE))
   const requested = new Set<string>()
-  const reader = openWith(bucket, {
+  const reader = bucket.openWith({
     get: (key, range) => requested.add(key) && bucket.store.get(key, range),
     list: (prefix, options) => requested.add(prefix) && bucket.store.list(prefix, options),
   })
@@ -315,4 +313,47 @@ test('a reader lists only the manifests, and reads no tombstone, but a manifest 
   await bucket.store.put(key, bytesSource((await bucket.get(key)).fill(0)))
   await reader.refresh()
   assert.ok(reader.read(SECOND) instanceof Error)
+})
+
+test('an older backup does not stand in for the newest one, if that is removed after the listing', async () => {
+  const bucket = new MemoryBucket()
+  for (const end of [1, 2]) await copyLogs(bucket.open(), upTo(end))
+  const get: ObjectStore['get'] = (key, range) =>
+    key.endsWith(SECOND) ? failing('absent')() : bucket.store.get(key, range)
+  assert.equal(await newestComplete(bucket.openWith({ get }), 0), null)
+})
+
+test('--keep reports whichever change the store refuses', async () => {
+  const refusing = async (method: 'put' | 'delete', refused: string) => {
+    const bucket = new MemoryBucket()
+    await copyLogs(bucket.open(), upTo(1))
+    bucket.nowMs += 9 * HOUR_MS
+    await bucket.store.put('runs/1970-01-01T00-00-09Z', bytesSource(Buffer.of(1)))
+    bucket.nowMs += 9 * HOUR_MS
+    const original = bucket.store[method].bind(bucket.store) as (...values: unknown[]) => Promise<unknown>
+    const request = (keys: unknown, ...rest: unknown[]) =>
+      `${keys}`.includes(refused) ? failing('full')() : original(keys, ...rest)
+    const { removed, spared } = await replaceAll(bucket, { [method]: request })
+    assert.deepEqual(spared, ['--keep could not finish: It is full'], `${method} ${refused}`)
+    return removed
+  }
+  assert.deepEqual(await refusing('put', 'manifests/1970-01-01T00-00-09Z'), [])
+  assert.deepEqual(await refusing('put', `manifests/${FIRST}`), [])
+  assert.deepEqual(await refusing('delete', `segments/${FIRST}`), [FIRST])
+  assert.deepEqual(await refusing('delete', `runs/${FIRST}`), [FIRST])
+})
+
+test('--keep writes nothing for a run that has ended long ago', async () => {
+  const bucket = new MemoryBucket()
+  await copyLogs(bucket.open(), upTo(1))
+  bucket.nowMs += 9 * HOUR_MS
+  const put: ObjectStore['put'] = (key, ...rest) =>
+    key.endsWith(FIRST) ? failing('denied')() : bucket.store.put(key, ...rest)
+  const { prune } = await copyLogs(bucket.openWith({ put }), upTo(2))
+  assert.deepEqual(await prune(2), { removed: [], spared: [] })
+})
+
+test('the disposal closes the store, and reports its failure', async () => {
+  const opened = new MemoryBucket().openWith({ [Symbol.asyncDispose]: failing('unavailable') })
+  await assert.rejects(opened[Symbol.asyncDispose](), { failure: 'unavailable' })
 })

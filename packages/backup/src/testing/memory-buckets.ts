@@ -1,12 +1,13 @@
 /** A bucket in memory with a clock of its own, and runs that back up growing logs into it without a cluster. */
 import { gunzipSync } from 'node:zlib'
-import { bytesSource, type ObjectStore } from '@ottla/base/objects'
+import { bytesSource, type ObjectFailure, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { BackupBucket } from '../bucket/bucket.ts'
-import { TOMBSTONE } from '../bucket/objects.ts'
+import { type BucketPorts, TOMBSTONE } from '../bucket/objects.ts'
 import type { BackupDisk, Destination } from '../destination.ts'
 import { type Backup, decodeManifest, partitionsOf, type Segment, type TopicBackup } from '../manifest.ts'
+import { overriding } from '../overriding.ts'
 import { PartitionCopy } from '../partition-copy.ts'
 import { SimulatedDisk } from './simulated-backups.ts'
 import { batchAt } from './written-backups.ts'
@@ -20,8 +21,15 @@ export class MemoryBucket {
   readonly store = new MemoryObjectStore({ clock: { ...systemClock, wallMs: () => this.nowMs } })
 
   /** Returns what one command would open. */
-  open({ store = this.store as ObjectStore, disk = new SimulatedDisk() as BackupDisk } = {}): BackupBucket {
-    return new BackupBucket(`${URL}/?region=r`, { store, disk, timers: TIMERS, signal: new AbortController().signal })
+  open(ports: Partial<BucketPorts & { readonly disk: BackupDisk }> = {}): BackupBucket {
+    const { signal } = new AbortController()
+    const defaults = { store: this.store, disk: new SimulatedDisk(), timers: TIMERS, signal }
+    return new BackupBucket(`${URL}/?region=r`, { ...defaults, ...ports })
+  }
+
+  /** Like `open`, with some methods of the store replaced. */
+  openWith(overrides: Partial<ObjectStore>, ports: Partial<BucketPorts> = {}): BackupBucket {
+    return this.open({ ...ports, store: overriding<ObjectStore>(this.store, overrides) })
   }
 
   async keys(prefix = ''): Promise<string[]> {
@@ -38,6 +46,11 @@ export class MemoryBucket {
     const contents = await Array.fromAsync(keys, (key) => this.get(key))
     return contents.filter((content) => !content.equals(TOMBSTONE)).map((one) => decodeManifest(gunzipSync(one)))
   }
+}
+
+/** Returns a method of a store that always fails. */
+export function failing(failure: ObjectFailure): () => Promise<never> {
+  return () => Promise.reject(new ObjectStoreError(`It is ${failure}`, failure))
 }
 
 /** Does what `--keep` does six hours after a run was killed. */
