@@ -3,10 +3,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createPartitions, createTopics, deleteRecords, deleteTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import type { RequestOf } from '@ottla/protocol'
+import { setError } from '@ottla/client/testing/intercepts.ts'
+import type { ErrorName, RequestOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import { type Backup, bytesOf, damageOf, segmentPath } from './manifest.ts'
+import { storedRows } from './testing/backup-fixture.ts'
 import { endsOf, type SimulatedBackups, withBackups } from './testing/simulated-backups.ts'
 import { batchAt } from './testing/written-backups.ts'
 
@@ -32,18 +36,33 @@ function beforeCopy({ faults }: SimulatedBackups, change: () => Promise<unknown>
   })
 }
 
-/** Makes the log of `a-0` look as if an unclean election had replaced its four records. */
-async function replaceLog({ faults, client }: SimulatedBackups): Promise<void> {
+type Change = (batches: Buffer[]) => Buffer[] | ErrorName
+
+/** Replaces the batches of `a-0` in each response of a copy by others, or by an error. */
+async function changeBatches({ faults, client }: SimulatedBackups, change: Change): Promise<void> {
   const { topicId } = await client.metadata.find('a', { timeoutMs: 0, autoCreate: false })
-  faults.on(Fetch, async (_, send) => {
+  faults.on(Fetch, async (request, send) => {
     const response = await send()
     const row = response.responses
       .find((one) => one.topicId === topicId)
       ?.partitions.find((one) => one.partitionIndex === 0)
-    if (row?.records?.length) Object.assign(row, { records: batchAt(0, { count: 4 }) })
+    if (!isCopy(request) || !row?.records?.length) return response
+    const changed = change([...batchesIn(row.records)])
+    if (typeof changed === 'string') setError(row, changed)
+    else Object.assign(row, { records: Buffer.concat(changed) })
     return response
   })
 }
+
+/** As if an unclean election had replaced the first four records. */
+const replaced = (batches: Buffer[]) =>
+  batches.map((batch) => (batchBaseOffset(batch, 0) === 0 ? batchAt(0, { count: 4 }) : batch))
+
+/** Such as `kk-`: the key of each record in `a-0`, or `-` if it has none. */
+const keysOf = ({ directory }: SimulatedBackups, backup: Backup) =>
+  storedRows(directory, backup, 'a-0')
+    .map(({ key }) => (key === 'null' ? '-' : key))
+    .join('')
 
 test(
   'a backup has its time, its selection, and its topics in order, and a pattern without a topic is a warning',
@@ -112,9 +131,12 @@ test(
     await site.fill('a', 'b')
     await site.commit('billing', 'a0=2 b0=2')
     await site.create()
-    await replaceLog(site)
-    const { backup, notes, newBytes } = await site.create()
-    assert.deepEqual([newBytes, offsetsOf(backup), notes.length], [batchAt(0, { count: 4 }).length, 'a=2 b=2', 2])
+    await site.append('a', [5000])
+    // The error causes a second pass.
+    let responses = 0
+    await changeBatches(site, (batches) => (++responses === 2 ? 'OFFSET_OUT_OF_RANGE' : replaced(batches)))
+    const { backup, notes } = await site.create()
+    assert.deepEqual([keysOf(site, backup), offsetsOf(backup), notes.length], ['kkkk-', 'a=2 b=2', 2])
     assert.match(notes[0]!, /^Truncated at the end since the backup \S+: a$/)
   }),
 )
@@ -218,5 +240,77 @@ test(
     assert.match(warnings.join(), /does not support hard links/)
     const { backup, newBytes } = await create({ full: true })
     assert.equal(newBytes, bytesOf(backup.topics))
+  }),
+)
+
+test(
+  'after a failed fetch, a log of the same length is copied again if its records are others',
+  withBackups(async (site) => {
+    await site.fill('a')
+    await site.append('a', [5000])
+    let responses = 0
+    await changeBatches(site, (batches) => {
+      if (++responses === 1) return batches.slice(0, 1)
+      return responses === 2 ? 'OFFSET_OUT_OF_RANGE' : replaced(batches)
+    })
+    assert.equal(keysOf(site, (await site.create()).backup), 'kkkk-')
+  }),
+)
+
+test(
+  'an unchanged log that is emptied before its last batch is checked is empty in the backup',
+  withBackups(async (site) => {
+    await site.fill('a')
+    await site.create()
+    beforeCopy(site, () => deleteRecords(site.client, [{ topic: 'a', partition: 0, beforeOffset: 4 }]))
+    assert.equal(keysOf(site, (await site.create()).backup), '')
+  }),
+)
+
+for (const [where, removedOffset, keys] of [
+  ['before', 0, 'bz'],
+  ['at', 1, 'az'],
+] as const) {
+  test(
+    `if compaction removes a record ${where} the end of the cut, the backup has the records after the cut`,
+    withBackups(async (site) => {
+      await createTopics(site.client, [{ name: 'a', configs: { 'cleanup.policy': 'compact' } }])
+      await using producer = new Producer(site.client)
+      for (const key of 'ab') await producer.send('a', { key, value: 'old' })
+      let sent: Promise<unknown> | undefined
+      site.faults.on(Fetch, async (request, send) => {
+        if (!isCopy(request)) return await send()
+        sent ??= producer.send('a', { key: 'z', value: 'new' })
+        await sent
+        const response = await send()
+        const row = response.responses[0]?.partitions[0]
+        const left = [...batchesIn(row?.records ?? Buffer.of())].filter(
+          (one) => batchBaseOffset(one, 0) !== removedOffset,
+        )
+        Object.assign(row ?? {}, { records: Buffer.concat(left) })
+        return response
+      })
+      assert.equal(keysOf(site, (await site.create()).backup), keys)
+    }),
+  )
+}
+
+test(
+  'a topic that loses a partition during the run was recreated, even if the cluster has no topic ids to show that',
+  withBackups(async (site) => {
+    await site.fill('a')
+    beforeCopy(site, () => {
+      site.faults.on(Metadata, async (request, send) => {
+        const response = await send()
+        const topics = response.topics.map((one) => ({
+          ...one,
+          partitions: one.partitions.filter((row) => row.partitionIndex === 0),
+        }))
+        return request.topics === null ? { ...response, topics } : response
+      })
+      return deleteRecords(site.client, [{ topic: 'a', partition: 0, beforeOffset: 4 }])
+    })
+    const { backup } = await site.create()
+    assert.deepEqual([endsOf(backup), site.warnings], ['a-0=4', ['The topic a was recreated during the backup']])
   }),
 )

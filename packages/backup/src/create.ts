@@ -115,7 +115,7 @@ function checkPatterns(topics: readonly { readonly name: string }[], options: Cr
   const unmatched = unmatchedPatterns(options, topics)
   if (unmatched.length === 0) return
   const message = `No topic matches ${listed(unmatched)}`
-  if (unmatched.length === options.topic?.length) throw noSuchTopic(message)
+  if (unmatched.length === options.topic!.length) throw noSuchTopic(message)
   options.onWarning(message)
 }
 

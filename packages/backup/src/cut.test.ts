@@ -114,3 +114,34 @@ test(
     )
   }),
 )
+
+test(
+  "a committed transaction is awaited until its marker is written, even if it has a partition's first record",
+  withBackups(async (site) => {
+    await createTopics(site.client, [{ name: 'a' }])
+    await using producer = new Producer(site.client, { transactionalId: 'shop' })
+    site.faults.on(ListTransactions, async (request, send) => {
+      const response = await send()
+      const transactionState = 'PrepareCommit'
+      const isListed = request.stateFilters.length === 0 || request.stateFilters.includes(transactionState)
+      const rows = response.transactionStates.map((row) => ({ ...row, transactionState }))
+      return { ...response, transactionStates: isListed ? rows : [] }
+    })
+    let cutting!: ReturnType<typeof cutOf>
+    await producer.transaction(async (transaction) => {
+      await transaction.send('a', { value: 'committed' })
+      cutting = cutOf(site)
+      await site.time.sleep(2000)
+    })
+    assert.equal((await cutting).cut.get('a-0')!.endOffset, 2)
+  }),
+)
+
+test(
+  'a cut without an open transaction needs no coordinator of transactions',
+  withBackups(async (site) => {
+    await site.fill('a')
+    site.faults.reject(ListTransactions)
+    assert.equal((await cutOf(site)).cut.get('a-1')!.endOffset, 4)
+  }),
+)

@@ -166,3 +166,12 @@ test('only the owner can open the lock, so that no other user can block the back
   await using _writing = await new BackupDirectory(new NodeDisk(), temporary.path).beginWriting(0)
   assert.equal(statSync(temporary.of('.lock')).mode & 0o777, 0o600)
 })
+
+test("--keep fails if it cannot remove a dead reader's lock", async () => {
+  const directory = directoryWith()
+  const [first] = await Array.fromAsync('12', async () => (await writeBackup(directory)).id)
+  directory.disk.makeDirectory(`/backups/.reading-${first}-a`)
+  directory.disk.failNext({ operation: 'remove', code: 'EIO' })
+  await assert.rejects(directory.prune(1), { code: 'EIO' })
+  assert.equal(directory.ids().length, 2)
+})

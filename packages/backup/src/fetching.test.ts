@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { setError } from '@ottla/client/testing/intercepts.ts'
+import { FIRST } from '@ottla/client/testing/two-brokers.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { bytesOf, damageOf } from './manifest.ts'
 import { endsOf, type SimulatedBackups, withBackups } from './testing/simulated-backups.ts'
@@ -92,5 +94,69 @@ test(
     const { backup } = await site.create()
     assert.deepEqual([endsOf(backup), damageOf(backup)], ['a-0=4 a-1=4 empty-0=0', []])
     assert.ok(site.time.monotonicMs() - startMs < 5000)
+  }),
+)
+
+test(
+  'without a rate limit, one response has many batches',
+  withBackups(async (site) => {
+    await fillWith(site, { sizes: Array(3).fill(10_000) })
+    const sizes: number[] = []
+    site.faults.on(Fetch, async (_, send) => {
+      const response = await send()
+      sizes.push(response.responses[0]?.partitions[0]?.records?.length ?? 0)
+      return response
+    })
+    const { newBytes } = await site.create()
+    assert.equal(Math.max(...sizes), newBytes)
+  }),
+)
+
+test(
+  'the rate limit sleeps for at least 10 ms, ignores the wall clock, and ends its sleep at an abort',
+  withBackups(async (site) => {
+    const { time } = site
+    await fillWith(site, { sizes: Array(9).fill(930) })
+    const timesMs: number[] = []
+    const onProgress = () => {
+      timesMs.push(time.monotonicMs())
+      time.jumpWall(-1000)
+    }
+    // Each batch is worth 4 ms, and the first 10 ms are free.
+    await site.create({ rateMax: 250_000, onProgress })
+    assert.deepEqual(
+      timesMs.map((timeMs) => Math.round(timeMs - timesMs[0]!)),
+      [0, 0, 0, 0, 0, 10, 10, 10, 22],
+    )
+    const stop = new AbortController()
+    const startMs = time.monotonicMs()
+    time.after(2000, () => stop.abort(new Error('Stopped')))
+    await assert.rejects(site.create({ rateMax: 100, signal: stop.signal }), /Stopped/)
+    assert.ok(time.monotonicMs() - startMs < 3000)
+  }),
+)
+
+test(
+  "a transaction's marker is copied",
+  withBackups(async ({ client, create }) => {
+    await createTopics(client, [{ name: 'a' }])
+    await using producer = new Producer(client, { transactionalId: 'shop' })
+    await producer.transaction((transaction) => transaction.send('a', { value: 'x' }))
+    const { backup } = await create()
+    assert.deepEqual([endsOf(backup), damageOf(backup)], ['a-0=2', []])
+  }),
+)
+
+test(
+  'a partition that has failed does not end the copy of a slower one',
+  withBackups(async (site) => {
+    await site.fill('a')
+    site.faults.on(Fetch, async (_, send, address) => {
+      const response = await send()
+      if (address === FIRST) await site.time.sleep(1000)
+      else setError(response.responses[0]?.partitions[0], 'OFFSET_OUT_OF_RANGE')
+      return response
+    })
+    assert.equal(endsOf((await site.create()).backup), 'a-0=4 a-1=0')
   }),
 )

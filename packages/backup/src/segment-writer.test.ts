@@ -35,7 +35,8 @@ test('a merged segment has the bytes, the oldest time and the schema ids of its 
     schemaIds: [1, 2, 3],
   })
   assert.equal(`${disk.readFile(segmentPath('/merged/ab,c', 3))}`, 'abc')
-  assert.equal((await merge('ab', 'd', 'c')).schemaIds, undefined)
+  const { schemaIds, oldestMs } = await merge('ab', 'd', 'c')
+  assert.deepEqual([schemaIds, oldestMs], [undefined, 7])
   disk.replaceFile(segmentPath('/t/c', 4), Buffer.from('x'))
   await assert.rejects(merge('c'), /c.0+4.log is damaged: its checksum is wrong/)
   assert.equal(disk.openFiles, 0)

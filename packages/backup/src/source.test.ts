@@ -39,6 +39,7 @@ test('work on several items rejects with the first error, when all have ended', 
   const act = async (item: number) => (ended.push(item) > 1 ? Promise.reject(new Error(`${item}`)) : item)
   await assert.rejects(allOf([1, 2, 3], act, new AbortController().signal), { message: '2' })
   assert.deepEqual(ended, [1, 2, 3])
+  await assert.rejects(allOf([4], act, AbortSignal.abort(new Error('Stopped'))), /Stopped/)
 })
 
 test(
@@ -164,7 +165,7 @@ test(
   'each missing permission is named, unless its topic is left out',
   withBackups(async ({ client, fill, commit, deny, signal }) => {
     await fill('a', 'b', 'c')
-    await commit('billing', 'a0=1')
+    await commit('shop:billing', 'a0=1')
     await deny('read topic b')
     await deny('describe topic c')
     await assert.rejects(survey(client, { signal }), {
@@ -172,8 +173,11 @@ test(
       message: /lacks Describe on the topic c, Read on the topic b: see /,
     })
     assert.equal((await survey(client, { signal, topic: ['a'] })).isComplete, true)
-    await deny('describe group billing')
-    await assert.rejects(survey(client, { signal, topic: ['a'] }), /lacks Describe on the group billing: see /)
+    await deny('describe group shop:billing')
+    await assert.rejects(
+      survey(client, { signal, topic: ['a'] }),
+      /lacks Describe on the group shop:billing: see .*#permissions$/,
+    )
   }),
 )
 
@@ -186,5 +190,19 @@ test(
     assert.deepEqual(warnings, ['The brokers did not confirm that this user sees all topics'])
     await deny('describe topic *')
     await assert.rejects(create({ topic: ['a'] }), /lacks Describe on all topics: see /)
+  }),
+)
+
+test(
+  'a topic inherits the timestamp limit of a Kafka before 4.0',
+  withBackups(async ({ client, fill, faults, signal }) => {
+    const name = 'message.timestamp.difference.max.ms'
+    await fill('a')
+    faults.on(DescribeConfigs, async (_, send) => {
+      const response = await send()
+      Object.assign(response.results[0]!.configs[0]!, { name, value: '5' })
+      return response
+    })
+    assert.equal((await readTopics(client, { signal }))[0]!.inherited[name], '5')
   }),
 )

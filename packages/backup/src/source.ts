@@ -81,7 +81,7 @@ export async function survey(client: Client, options: SourceOptions) {
   const { signal } = options
   const { topics, groups, denied, uncertain } = await surveySource(client, { topics: ['*'], groups: ['*'] }, { signal })
   const missing = denied.flatMap(({ name: finding }) => {
-    const [, kind = '', name = ''] = /^(\w+):?(.*)$/s.exec(finding)!
+    const [kind, name = ''] = finding.split(/:(.*)/s) as [string, string?]
     const isNeeded = kind === 'group' || name === '' || isWanted(options, name)
     return isNeeded ? [`${PERMISSIONS[kind] ?? `Describe on all ${kind}`} ${name}`.trim()] : []
   })

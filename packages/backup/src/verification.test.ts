@@ -62,3 +62,9 @@ test('a file that several backups share is read once', async () => {
   const { topics } = backups[0]
   assert.equal(bytes, bytesOf(topics) + bytesOf(topics.slice(1)))
 })
+
+test('an abort ends the check of a file, and is no problem of that file', async () => {
+  const { directory, backup, pathOf } = await start({ a: 1 })
+  const verifier = new Verifier(directory, { signal: AbortSignal.abort(new Error('Stopped')) })
+  await assert.rejects(verifier.problemOf(pathOf('a'), backup.topics[0]!.partitions[0]!.segments[0]!), /Stopped/)
+})
