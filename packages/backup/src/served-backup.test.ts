@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
+import { os, seededRandom } from '@ottla/base'
 import { Broker } from '@ottla/broker'
-import { openClient } from '@ottla/client'
+import { listOffsets, openClient } from '@ottla/client'
 import {
   alterGroupOffsets,
   deleteRecords,
@@ -13,10 +13,15 @@ import {
   listGroups,
   listTopics,
 } from '@ottla/client/admin'
+import { ConnectionClosedError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
+import { MemoryStore, StoreView } from '@ottla/metadata/memory'
+import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts'
 import { chooseBackup } from './destination.ts'
 import { randomName, ServedBackup } from './served-backup.ts'
 import { BackupFixture, valuesOf } from './testing/backup-fixture.ts'
+import { type SimulatedBackups, withBackups } from './testing/simulated-backups.ts'
 
 const LISTENER = { listeners: 'PLAINTEXT://127.0.0.1:0' }
 
@@ -106,3 +111,64 @@ test('a random name, which is also a password, has 128 bits', () => {
   const names = [1, 2].map((seed) => randomName(seededRandom(seed)))
   assert.match(names.join(), /^([\da-f]{32}),(?!\1)[\da-f]{32}$/)
 })
+
+function portsOf({ time, network }: SimulatedBackups) {
+  // The broker starts several times on one directory, and SQLite cannot use the simulated disk.
+  const store = new MemoryStore()
+  const openStore = async () => Object.assign(new StoreView(store), { isShared: false })
+  return { clock: time, timers: time, network: network.join('served'), openStore, openFileSender: undefined }
+}
+
+test(
+  'a served segment may be the start of another file, which is neither opened for writing nor fsynced',
+  withBackups(async (site) => {
+    const { directory, disk, signal } = site
+    await site.fill('a')
+    const first = (await site.create()).backup.topics[0]!.partitions[0]!
+    await site.append('a', [5000])
+    const { backup } = await site.create({ full: true })
+    const segment = { ...first.segments[0]!, path: directory.fileOf(backup.id, 'a-1', { baseOffset: 0 }) }
+    const topics = [{ ...backup.topics[0]!, name: 'cut', partitions: [{ ...first, segments: [segment] }] }]
+    const open = disk.open.bind(disk)
+    const misuses: string[] = []
+    disk.open = (path, options) => {
+      if (path !== segment.path) return open(path, options)
+      if (options?.readOnly !== true) misuses.push('open')
+      return Object.assign(open(path, options), {
+        sync: () => misuses.push('sync'),
+        syncNow: () => misuses.push('sync'),
+      })
+    }
+    await using stack = new AsyncDisposableStack()
+    const ports = portsOf(site)
+    const served = stack.use(
+      await ServedBackup.open(directory, { ...backup, topics }, { purpose: 'look', signal, ports }),
+    )
+    const { bootstrap } = stack.use(await Broker.start(served.brokerOptions({ listeners: 'PLAINTEXT://served:9092' })))
+    const client = stack.use(await openClient({ bootstrap, ports: site.client.ports }))
+    const [end] = await listOffsets(client, [{ topic: 'cut', partition: 0, at: 'end' }])
+    assert.deepEqual([await valuesOf(client, 'cut'), end!.offset], [['x', 'x', 'x', 'x'], 4])
+    await stack.disposeAsync()
+    assert.deepEqual([misuses, disk.list(os.tmpdir())], [[], []])
+  }),
+)
+
+test(
+  'the preparation may take minutes, and an abort ends it',
+  withBackups(async (site) => {
+    const { directory, disk, faults, time } = site
+    await site.fill('a')
+    const { backup } = await site.create()
+    const stop = new AbortController()
+    let timeoutMs = 0
+    faults.on(CreateTopics, (request, send) => {
+      timeoutMs = request.timeoutMs
+      return send()
+    })
+    faults.on(DescribeProducers, () => Promise.reject(new ConnectionClosedError('The broker is busy')))
+    time.after(100_000, () => stop.abort(new Error('Stopped')))
+    const options = { purpose: 'look', signal: stop.signal, ports: portsOf(site) } as const
+    await assert.rejects(ServedBackup.open(directory, backup, options), /Stopped/)
+    assert.deepEqual([timeoutMs > 100_000, disk.list(os.tmpdir())], [true, []])
+  }),
+)
