@@ -112,3 +112,9 @@ test('a failed fsync of the last segment fails the log', async () => {
   disk.failNext({ operation: 'sync', code: 'EIO' })
   await assert.rejects(log.finish(), { code: 'EIO' })
 })
+
+test('a failed write of a bridge fails the append', async () => {
+  const { disk, log } = start()
+  disk.failNext({ operation: 'write', code: 'ENOSPC' })
+  await assert.rejects(log.append(batchAt(2 * MAX)), { code: 'ENOSPC' })
+})

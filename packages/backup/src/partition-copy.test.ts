@@ -193,3 +193,9 @@ test('an equal batch at another offset does not continue a copy', async () => {
   assert.equal(await copy.take(batchAt(5, { timestampMs: 0 })), false)
   assert.equal(await copy.take(batchAt(5)), true)
 })
+
+test('a disk that cannot link gets a copy', async () => {
+  const previous = await copyOf([0])
+  Object.assign(previous.disk, { link: undefined })
+  assert.equal(rangesOf(await copyOf([0, 1], { previous })), '0-1 1-2')
+})

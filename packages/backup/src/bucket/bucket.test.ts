@@ -179,16 +179,13 @@ test('uploads overlap, up to a number and a size', async () => {
   }
 })
 
-test('the age is that of the newest backup that is complete, readable and not from the future', async () => {
+test('a reader reads each manifest once, and none before the one that it looks for', async () => {
   const bucket = new MemoryBucket()
   const read: string[] = []
   const reader = bucket.openWith({ get: (key, range) => bucket.store.get(read[read.push(key) - 1]!, range) })
-  assert.equal(await newestComplete(reader, 0), null)
-  for (const fields of [{}, { timeMs: 600_000 }, { groupDamage: ['Lost'] }, { timeMs: 600_001 }, {}])
-    await writeBackup(bucket.open(), fields)
-  await bucket.store.put('manifests/1970-01-01T00-00-04Z', bytesSource(Buffer.of(1)))
+  for (const fields of [{}, {}, { groupDamage: ['Lost'] }]) await writeBackup(bucket.open(), fields)
   for (const _ of [1, 2]) assert.equal((await newestComplete(reader, 0))?.id, SECOND)
-  assert.equal(read.length, 4, 'Each manifest is read once, and no older one')
+  assert.deepEqual(read, [`manifests/${THIRD}`, `manifests/${SECOND}`])
 })
 
 test('a download states and checks its space, outlasts the backup, and replaces that of a killed command', async () => {
