@@ -4,7 +4,7 @@ import { HOST_PORT_STEP, isEveryAddress, isSecret } from '@ottla/config'
 import { AGREED_SETTINGS, checkSettingsOf, comparable, isFixed, OF_ONE_HOST } from './broker-settings.ts'
 import { type Cluster, type Host, isHostName, PORTS } from './host-file.ts'
 import { SetupError } from './setup-error.ts'
-import { BROKER_LOGIN, loginIn, ownSettings, serverProperties, settingsIn } from './system-files.ts'
+import { BROKER_JAAS, credentialsIn, ownSettings, serverProperties, settingsIn } from './system-files.ts'
 
 type Pairs = readonly (readonly [name: string, value: string])[]
 
@@ -140,10 +140,10 @@ export function withImport(
       note?.(`${name} was not imported, because that is an earlier value of this directory${advice}`)
       continue
     }
-    const login = name === BROKER_LOGIN ? loginIn(value) : null
-    if (login !== null) {
-      const passwords = { ...cluster.passwords, broker: storable(login.password) }
-      cluster = { ...cluster, brokerUser: storable(login.username), passwords }
+    const credentials = name === BROKER_JAAS ? credentialsIn(value) : null
+    if (credentials !== null) {
+      const passwords = { ...cluster.passwords, broker: storable(credentials.password) }
+      cluster = { ...cluster, brokerUser: storable(credentials.username), passwords }
     } else if (isFixed(name, file) || !isPlainName(name))
       note?.(`${name} was not imported, because the installation sets it. It stays a hand edit`)
     else {
@@ -163,8 +163,8 @@ export function withImport(
 }
 
 function meaningOf(name: string, value: string): string {
-  const login = name === BROKER_LOGIN ? loginIn(value) : null
-  return login === null ? comparable(name, value) : JSON.stringify(login)
+  const credentials = name === BROKER_JAAS ? credentialsIn(value) : null
+  return credentials === null ? comparable(name, value) : JSON.stringify(credentials)
 }
 
 function importedSettings(name: string, text: string): Map<string, string> {

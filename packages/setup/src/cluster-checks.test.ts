@@ -79,7 +79,7 @@ test('a further broker that is being drained may stay on a disk that has outlive
   await site.install('kafka2')
 })
 
-test('an installed host takes a new login only once the brokers accept it, and a renewal asks nobody first', async () => {
+test('an installed host takes new credentials only once the brokers accept them, and a renewal asks nobody first', async () => {
   const site = await siteWith(NAMES)
   const text =
     'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config=ScramLoginModule required username="b" password="c";'

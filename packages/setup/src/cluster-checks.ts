@@ -8,15 +8,15 @@ import { RESPONSE_MS_MAX } from './etcd-members.ts'
 import { brokerSettingsIn, type FileChange } from './file-changes.ts'
 import { DATA, othersOf } from './host-checks.ts'
 import { PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
-import type { AskBroker, BrokerView, Login, Target } from './machine.ts'
-import { BROKER_LOGIN, loginIn, serverProperties, settingsIn } from './system-files.ts'
+import type { AskBroker, BrokerView, ScramCredentials, Target } from './machine.ts'
+import { BROKER_JAAS, credentialsIn, serverProperties, settingsIn } from './system-files.ts'
 
 /** By the name of the host. */
 type Answers = ReadonlyMap<string, Awaited<ReturnType<AskBroker>>>
 
 /** A broker of a new cluster may listen just before it knows its first users. */
-const LOGIN_ATTEMPTS_MAX = 3
-const LOGIN_BACKOFF_MS = 1_000
+const AUTHENTICATION_ATTEMPTS_MAX = 3
+const AUTHENTICATION_BACKOFF_MS = 1_000
 /** A running broker reports its own values of these, whatever its file has. */
 const SET_AT_START = ['broker.id', 'listeners', 'listener.security.protocol.map', 'cordoned.log.dirs']
 const IMPORTING = 'ssh HOST sudo cat /etc/ottla/server.properties | ottla setup update DIRECTORY --import -'
@@ -28,15 +28,15 @@ export function brokerTls({ machine, file }: Target): ClientTls {
   return tlsOf({ ...file.listener, ca: own === file.listener.ca ? own : file.listener.ca + own })
 }
 
-/** Authenticates to the other hosts as this host's broker will. Asks nobody if the operator has removed that login. */
+/** Authenticates to the other hosts as this host's broker will. Asks nobody if its credentials have been removed. */
 export async function askOthers(target: Target, changes: readonly FileChange[]): Promise<Answers> {
-  const login = loginIn(settingsIn(brokerSettingsIn(changes).text).get(BROKER_LOGIN))
-  return login === null ? new Map() : await ask(target, { login, hosts: othersOf(target.file) })
+  const credentials = credentialsIn(settingsIn(brokerSettingsIn(changes).text).get(BROKER_JAAS))
+  return credentials === null ? new Map() : await ask(target, { login: credentials, hosts: othersOf(target.file) })
 }
 
-/** Throws if the file gives an installed host a login that the running brokers reject. */
-export async function checkNewLogin(target: Target, changes: readonly FileChange[]): Promise<void> {
-  if (brokerSettingsIn(changes).changed?.includes(BROKER_LOGIN)) checkAccepted(await askOthers(target, changes))
+/** Throws if the file gives an installed host credentials that the running brokers reject. */
+export async function checkNewCredentials(target: Target, changes: readonly FileChange[]): Promise<void> {
+  if (brokerSettingsIn(changes).changed?.includes(BROKER_JAAS)) checkAccepted(await askOthers(target, changes))
 }
 
 /** Throws unless a broker with these files would work with the running ones. In a new cluster, none runs yet. */
@@ -60,7 +60,7 @@ export async function checkCluster(
 
 async function ask(
   target: Target,
-  { hosts, ...how }: { hosts: readonly string[]; login: Login; withSettings?: boolean },
+  { hosts, ...how }: { hosts: readonly string[]; login: ScramCredentials; withSettings?: boolean },
 ): Promise<Answers> {
   const { askBroker, machine, signal } = target
   const tls = brokerTls(target)
@@ -69,8 +69,8 @@ async function ask(
       async (name) => [name, await askBroker(`${name}:${PORTS.clients}`, { ...how, tls })] as const,
     )
     const answers = new Map(await Promise.all(asking))
-    if (rejectionIn(answers) === null || attempt === LOGIN_ATTEMPTS_MAX) return answers
-    await machine.timers.sleep(LOGIN_BACKOFF_MS, { signal })
+    if (rejectionIn(answers) === null || attempt === AUTHENTICATION_ATTEMPTS_MAX) return answers
+    await machine.timers.sleep(AUTHENTICATION_BACKOFF_MS, { signal })
   }
 }
 
@@ -78,7 +78,7 @@ function viewsIn(answers: Answers): Map<string, BrokerView> {
   return new Map([...answers].flatMap(([name, answer]) => (answer.type === 'answered' ? [[name, answer]] : [])))
 }
 
-/** The users are the cluster's, so one broker that accepts a login outweighs one with stale metadata. */
+/** The users are the cluster's, so one broker that accepts a password outweighs one with stale metadata. */
 function rejectionIn(answers: Answers): string | null {
   for (const answer of viewsIn(answers).size > 0 ? [] : answers.values())
     if (answer.type === 'rejected') return answer.reason
@@ -157,8 +157,8 @@ function missingBrokers({ machine, file }: Target, { own, views }: Compared): st
 /** A value that the directory has had before is no difference: the rollout of its change has not reached that broker. */
 async function differences(target: Target, { own, views }: Compared): Promise<string[]> {
   const { cluster, host } = target.file
-  const login = { mechanism: 'SCRAM-SHA-256', username: 'admin', password: cluster.passwords.admin } as const
-  const answers = await ask(target, { login, hosts: [...views.keys()], withSettings: true })
+  const credentials = { mechanism: 'SCRAM-SHA-256', username: 'admin', password: cluster.passwords.admin } as const
+  const answers = await ask(target, { login: credentials, hosts: [...views.keys()], withSettings: true })
   const running = [...viewsIn(answers).values()].map(({ settings }) => settings)
   if (running.length === 0) {
     const [reason] = answers.values().flatMap((answer) => (answer.type === 'answered' ? [] : [answer.reason]))

@@ -9,7 +9,7 @@ import { PORTS } from './host-file.ts'
 import { pendingRestarts } from './host-record.ts'
 import type { Target } from './machine.ts'
 import { type ServiceName, serviceOf } from './services.ts'
-import { BROKER_LOGIN, BROKER_SETTINGS, isEtcdMember, loginIn, peerUrlOf, settingsIn } from './system-files.ts'
+import { BROKER_JAAS, BROKER_SETTINGS, credentialsIn, isEtcdMember, peerUrlOf, settingsIn } from './system-files.ts'
 
 export interface HostReport {
   readonly states: readonly (readonly [service: string, state: string])[]
@@ -43,7 +43,7 @@ const IF_REPLACING =
 export class HostStatus {
   readonly #target: Target
   readonly #etcd: EtcdMembers
-  /** The brokers of other hosts that have accepted this host's login. */
+  /** The brokers of other hosts that have accepted this host's credentials. */
   readonly #reached = new Set<number>()
   /** The registered brokers of this host. */
   #ownIds: readonly number[]
@@ -140,13 +140,18 @@ export class HostStatus {
   /** Returns the first broker of this host that does not run, or of another host that this one cannot use. */
   async #brokersProblem(): Promise<string | null> {
     const { askBroker, file } = this.#target
-    const login = loginIn(this.#settings().get(BROKER_LOGIN))
-    if (login === null) return null
+    const credentials = credentialsIn(this.#settings().get(BROKER_JAAS))
+    if (credentials === null) return null
     const tls = brokerTls(this.#target)
     // Behind NAT, a host may not reach itself by its name.
-    const local = await askBroker(`127.0.0.1:${PORTS.clients}`, { login, tls: { ...tls, checksHostName: false } })
+    const local = await askBroker(`127.0.0.1:${PORTS.clients}`, {
+      login: credentials,
+      tls: { ...tls, checksHostName: false },
+    })
     const own =
-      local.type === 'unreachable' ? await askBroker(`${file.host.name}:${PORTS.clients}`, { login, tls }) : local
+      local.type === 'unreachable'
+        ? await askBroker(`${file.host.name}:${PORTS.clients}`, { login: credentials, tls })
+        : local
     if (own.type !== 'answered') return `cannot authenticate to this host's broker: ${own.reason}`
     const isOwn = ({ nodeId }: { nodeId: number }) => nodeId % HOST_ID_STEP === file.host.nodeId
     this.#ownIds = [...new Set([file.host.nodeId, ...own.brokers.filter(isOwn).map(({ nodeId }) => nodeId)])]
@@ -156,7 +161,7 @@ export class HostStatus {
       (broker) => !isOwn(broker) && !broker.isFenced && !this.#reached.has(broker.nodeId),
     )
     const asking = unknown.map(async ({ nodeId, host, port }) => {
-      const answer = await askBroker(`${host}:${port}`, { login, tls })
+      const answer = await askBroker(`${host}:${port}`, { login: credentials, tls })
       if (answer.type === 'answered') this.#reached.add(nodeId)
       else if (answer.type === 'rejected') return `broker ${nodeId} on ${host} rejects this host: ${answer.reason}`
       else return `broker ${nodeId} runs on ${host}, but ${unreachableText(port, answer.reason)}`

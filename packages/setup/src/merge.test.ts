@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { merge, partsOf } from './merge.ts'
-import { BROKER_LOGIN } from './system-files.ts'
+import { BROKER_JAAS } from './system-files.ts'
 
 const pem = (body: string) => `-----BEGIN CERTIFICATE-----\n${body}\n-----END CERTIFICATE-----\n`
 const user = (name: string, password = 'p') => `SCRAM-SHA-256=[name=${name},password=${password}]\n`
-const login = (module: string, password: string) =>
-  `${BROKER_LOGIN}=${module} required username="b" password="${password}";\n`
+const jaas = (module: string, password: string) =>
+  `${BROKER_JAAS}=${module} required username="b" password="${password}";\n`
 
 for (const [name, kind, [base, present, offered], text, outcome] of [
   ['a change', 'settings', ['a=1\nb=1\n', '# x\na=1\n\nb=1', 'a=2\nc=3\n'], '# x\na=2\n\nc=3\n', 'a,c,b||'],
@@ -29,10 +29,10 @@ for (const [name, kind, [base, present, offered], text, outcome] of [
     '||',
   ],
   [
-    'a login in other words',
+    'credentials in other words',
     'settings',
-    [login('M', '1'), login('org.M', '2'), login('M', '2')],
-    login('org.M', '2'),
+    [jaas('M', '1'), jaas('org.M', '2'), jaas('M', '2')],
+    jaas('org.M', '2'),
     '||',
   ],
   [

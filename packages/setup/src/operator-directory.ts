@@ -290,8 +290,8 @@ function textsOf(hostFiles: readonly HostFile[]): Record<string, string> {
 }
 
 function adminText({ cluster, ca }: Pick<Issuers, 'cluster' | 'ca'>): string {
-  const login = { username: 'admin', password: cluster.passwords.admin }
-  const settings = javaSettings({ tls: true, mechanism: 'SCRAM-SHA-256', ca }, login)
+  const credentials = { username: 'admin', password: cluster.passwords.admin }
+  const settings = javaSettings({ tls: true, mechanism: 'SCRAM-SHA-256', ca }, credentials)
   return propertiesText({ 'bootstrap.servers': bootstrapOf(cluster), ...settings })
 }
 

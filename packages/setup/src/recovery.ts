@@ -35,12 +35,12 @@ export async function exportHost(machine: Machine, askBroker: AskBroker): Promis
   const file = fromSystemFiles(machine)
   const { cluster, host, listener } = file
   // Only the brokers know the ids of the other hosts, one of which may be dead.
-  const login = {
+  const credentials = {
     mechanism: 'SCRAM-SHA-256',
     username: cluster.brokerUser,
     password: cluster.passwords.broker,
   } as const
-  const answer = await askBroker(`${host.name}:${PORTS.clients}`, { login, tls: tlsOf(listener) })
+  const answer = await askBroker(`${host.name}:${PORTS.clients}`, { login: credentials, tls: tlsOf(listener) })
   const others = (answer.type === 'answered' ? answer.brokers : [])
     .filter(({ nodeId }) => nodeId < HOST_ID_STEP && nodeId !== host.nodeId)
     .map(({ host, nodeId, rack = null }) => ({ name: host, nodeId, rack, ...PLAIN_HOST }))

@@ -12,7 +12,14 @@ import { othersOf } from './host-checks.ts'
 import { type Certificates, PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
 import type { Target } from './machine.ts'
 import { invocationOf, type ServiceName, systemctl } from './services.ts'
-import { BROKER_LOGIN, BROKER_SETTINGS, ETCD_DIRECTORY, isEtcdMember, loginIn, settingsIn } from './system-files.ts'
+import {
+  BROKER_JAAS,
+  BROKER_SETTINGS,
+  credentialsIn,
+  ETCD_DIRECTORY,
+  isEtcdMember,
+  settingsIn,
+} from './system-files.ts'
 
 const RESTART_MS_MAX = 60_000
 const POLL_MS = 500
@@ -79,16 +86,18 @@ export async function restartEtcd({ machine, file, signal, print }: Target): Pro
 }
 
 /**
- * Returns whether the broker runs with a login that the changes replace, and that the others already reject. Such a
+ * Returns whether the broker runs with credentials that the changes replace, and that the others already reject. Such a
  * broker has missed a rotation, and would stall its partitions while it waited for a rolling restart.
  */
 async function isLockedOut(target: Target, changes: readonly FileChange[]): Promise<boolean> {
   const { machine, file, askBroker } = target
-  if (!brokerSettingsIn(changes).changed?.includes(BROKER_LOGIN)) return false
-  const login = loginIn(settingsIn(machine.read(BROKER_SETTINGS)!).get(BROKER_LOGIN))
-  if (login === null || (await invocationOf(machine, 'ottla')) === null) return false
+  if (!brokerSettingsIn(changes).changed?.includes(BROKER_JAAS)) return false
+  const credentials = credentialsIn(settingsIn(machine.read(BROKER_SETTINGS)!).get(BROKER_JAAS))
+  if (credentials === null || (await invocationOf(machine, 'ottla')) === null) return false
   const tls = brokerTls(target)
-  const answers = await Promise.all(othersOf(file).map((name) => askBroker(`${name}:${PORTS.clients}`, { login, tls })))
+  const answers = await Promise.all(
+    othersOf(file).map((name) => askBroker(`${name}:${PORTS.clients}`, { login: credentials, tls })),
+  )
   return answers.some(({ type }) => type === 'rejected') && !answers.some(({ type }) => type === 'answered')
 }
 

@@ -5,7 +5,7 @@ import type { Cluster } from './host-file.ts'
 
 /** What a running broker uses, by its own account. The certificates are PEM. */
 export interface Credentials {
-  /** The user as whom it logs in to other brokers. Empty for a release before 2.0. */
+  /** The user as whom it authenticates to other brokers. Empty for a release before 2.0. */
   readonly user: string
   readonly chain: string
   readonly trusted: string
@@ -32,7 +32,7 @@ export interface Expectation {
   readonly listener: CaChange
   /** Null with PostgreSQL. */
   readonly etcd: CaChange | null
-  /** The users as whom a broker may log in. */
+  /** The users as whom a broker may authenticate. */
   readonly users: readonly string[]
 }
 

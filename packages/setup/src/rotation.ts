@@ -11,7 +11,7 @@ import { newAuthority } from './certificate-authority.ts'
 import { allOf, tlsOf } from './certificates.ts'
 import { bootstrapOf, type Cluster, fileText, type HostFile, having, isText, parsed } from './host-file.ts'
 import { isOfCluster } from './host-record.ts'
-import type { Login, Machine } from './machine.ts'
+import type { Machine, ScramCredentials } from './machine.ts'
 import { newPasswords, random } from './new-cluster.ts'
 import { ADMIN_SETTINGS, authorityNameOf, type Contents, OperatorDirectory } from './operator-directory.ts'
 import { type BrokerState, type CaChange, type Obstacle, obstaclesOf, without } from './rotation-rules.ts'
@@ -31,8 +31,11 @@ export interface ClusterAdmin extends AsyncDisposable {
 export interface RotationPorts {
   readonly machine: Machine
   readonly signal: AbortSignal
-  /** Resolves with null if the brokers reject the login, and rejects if none answers. */
-  connect(bootstrap: string, how: { readonly login: Login; readonly tls: ClientTls }): Promise<ClusterAdmin | null>
+  /** Resolves with null if the brokers reject the credentials, and rejects if none answers. */
+  connect(
+    bootstrap: string,
+    how: { readonly login: ScramCredentials; readonly tls: ClientTls },
+  ): Promise<ClusterAdmin | null>
 }
 
 export interface StepOptions {
@@ -73,14 +76,14 @@ const RELOAD_MS_MAX = 15_000
 const POLL_MS = 1_000
 
 const isChange = having({ before: isText, after: isText })
-const isLogins = having({ brokerUser: isText, passwords: having({ admin: isText, broker: isText }) })
+const areCredentials = having({ brokerUser: isText, passwords: having({ admin: isText, broker: isText }) })
 const isState = having({
   step: (step) => step === 1 || step === 2 || step === 3 || step === 4,
   isDone: (isDone) => typeof isDone === 'boolean',
   listener: isChange,
   etcd: (etcd) => etcd === null || isChange(etcd),
   key: (key) => key === null || isText(key),
-  logins: (logins) => logins === null || isLogins(logins),
+  logins: (value) => value === null || areCredentials(value),
   databaseLogin: isText,
 })
 
@@ -102,7 +105,7 @@ export class Rotation {
     if (state === null) return null
     const { step, isDone, listener, databaseLogin } = state
     const changesClientCa = without(listener.after, listener.before) !== ''
-    const hasOldDatabaseLogin = cluster.postgres !== null && databaseLogin === databaseLoginOf(cluster)
+    const hasOldDatabaseLogin = cluster.postgres !== null && databaseLogin === databaseCredentialsOf(cluster)
     return { step, isDone, changesClientCa, hasOldDatabaseLogin, cluster }
   }
 
@@ -150,7 +153,7 @@ export class Rotation {
     const listener = cluster.hasCompanyCa ? { before: ca, after: this.#directory.caIn(certificates!) } : ownChange(ca)
     const etcd = cluster.postgres === null ? ownChange(this.#directory.required(`${name}.pem`)) : null
     const key = authority?.key ?? null
-    return { step: 1, isDone: false, listener, etcd, key, logins: null, databaseLogin: databaseLoginOf(cluster) }
+    return { step: 1, isDone: false, listener, etcd, key, logins: null, databaseLogin: databaseCredentialsOf(cluster) }
   }
 
   /** Throws unless every host has taken the step, or is down and excused. */
@@ -189,7 +192,7 @@ export class Rotation {
     const name = authorityNameOf(contents.cluster)
     const ca = trusted(listener)
     const files: Record<string, string> = { 'ca.pem': ca, ...(etcd && { [`${name}.pem`]: trusted(etcd) }) }
-    const cluster = withLogins(contents.cluster, { step, logins })
+    const cluster = withCredentials(contents.cluster, { step, logins })
     if (step === 2) {
       const authority = key === null ? null : { key, chain: files[`${name}.pem`]! }
       // A certificate of the old CA would pass the check against both.
@@ -246,7 +249,7 @@ function checkCertificatesOption(
     throw new SetupError('The set-up issues the certificates of this cluster, so --certificates cannot be used')
 }
 
-function withLogins(cluster: Cluster, { step, logins }: Pick<State, 'step' | 'logins'>): Cluster {
+function withCredentials(cluster: Cluster, { step, logins }: Pick<State, 'step' | 'logins'>): Cluster {
   if (step !== 3) return step === 4 ? { ...cluster, formerBrokerUsers: [] } : cluster
   const former = new Set([...cluster.formerBrokerUsers, cluster.brokerUser])
   former.delete(logins!.brokerUser)
@@ -266,7 +269,7 @@ async function changeUsers(
   await admin.setPassword('admin', logins!.passwords.admin)
 }
 
-function databaseLoginOf({ postgres }: Cluster): string {
+function databaseCredentialsOf({ postgres }: Cluster): string {
   return `${postgres?.files['password-file'] ?? ''}${postgres?.files['sslkey'] ?? ''}`
 }
 

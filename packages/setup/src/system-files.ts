@@ -1,7 +1,7 @@
 /** The files that a host gets. docs/operate/manual-setup.md explains them, and a test compares the two. */
 import { parseJaas, parseProperties, propertiesText } from '@ottla/base'
 import { type Certificates, DATABASE_FILES, type HostFile, PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
-import type { Login } from './machine.ts'
+import type { ScramCredentials } from './machine.ts'
 import type { ServiceName } from './services.ts'
 
 export const MARKER = `${SETTINGS_DIRECTORY}/setup.id`
@@ -9,7 +9,7 @@ export const BROKER_SETTINGS = `${SETTINGS_DIRECTORY}/server.properties`
 export const ETCD_SETTINGS = '/etc/default/etcd'
 export const ETCD_DIRECTORY = '/etc/etcd'
 export const ETCD_DATA = '/var/lib/etcd/ottla'
-export const BROKER_LOGIN = 'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config'
+export const BROKER_JAAS = 'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config'
 /** These depend on the moment at which a member joins, and not on the description. */
 export const BOOTSTRAP_VARIABLE = /^\s*ETCD_INITIAL_CLUSTER(_STATE)?=/
 
@@ -91,8 +91,8 @@ export function settingsIn(text: string): Map<string, string> {
   return new Map(parseProperties(text).map(({ key, value }) => [key, value]))
 }
 
-/** Returns the user and the password in a value of BROKER_LOGIN, or null if it has none. */
-export function loginIn(value: string | undefined): Login | null {
+/** Returns the user and the password in a value of BROKER_JAAS, or null if it has none. */
+export function credentialsIn(value: string | undefined): ScramCredentials | null {
   const { username, password } = Object.fromEntries(parseJaas(value ?? '')?.options ?? [])
   return username && password ? { mechanism: 'SCRAM-SHA-256', username, password } : null
 }
@@ -116,7 +116,7 @@ export function ownSettings({ cluster, host }: Pick<HostFile, 'cluster' | 'host'
     'ssl.truststore.location': `${SETTINGS_DIRECTORY}/ca.pem`,
     'sasl.enabled.mechanisms': 'SCRAM-SHA-256',
     'sasl.mechanism.inter.broker.protocol': 'SCRAM-SHA-256',
-    [BROKER_LOGIN]: `ScramLoginModule required username="${cluster.brokerUser}" password="${cluster.passwords.broker}";`,
+    [BROKER_JAAS]: `ScramLoginModule required username="${cluster.brokerUser}" password="${cluster.passwords.broker}";`,
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:admin',
     ...(host.outside !== null && {

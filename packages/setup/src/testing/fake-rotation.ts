@@ -2,13 +2,13 @@
 import { certificatesIn } from '../certificates.ts'
 import { type ClusterAdmin, Rotation, type RotationPorts, type Step, type StepOptions } from '../rotation.ts'
 import type { Credentials } from '../rotation-rules.ts'
-import { BROKER_LOGIN, loginIn, settingsIn } from '../system-files.ts'
+import { BROKER_JAAS, credentialsIn, settingsIn } from '../system-files.ts'
 import { type FakeHost, type FakeSite, NAMES, trusts } from './fake-hosts.ts'
 
 export function credentialsOf(host: FakeHost): Credentials {
   const read = (name: string) => certificatesIn(host.read(`/etc/ottla/${name}.pem`) ?? '')
   return {
-    user: loginIn(host.settings.get(BROKER_LOGIN))?.username ?? '',
+    user: credentialsIn(host.settings.get(BROKER_JAAS))?.username ?? '',
     chain: read('broker'),
     trusted: read('ca'),
     storeChain: read('etcd-broker') || read('broker'),
@@ -69,13 +69,14 @@ export async function rotate(
 /** Returns each connection between these hosts, or from the operator's `admin.properties`, that would fail. */
 export function lockouts(site: FakeSite, names: readonly string[]): string[] {
   const admin = settingsIn(site.operator.read('/prod/admin.properties')!)
-  const isValid = (jaas: string | undefined) => site.users.get(loginIn(jaas)!.username) === loginIn(jaas)!.password
+  const isValid = (jaas: string | undefined) =>
+    site.users.get(credentialsIn(jaas)!.username) === credentialsIn(jaas)!.password
   const checks: [string, boolean][] = [['the password of admin', isValid(admin.get('sasl.jaas.config'))]]
   for (const name of names) {
     const host = site.host(name)
     const own = credentialsOf(host)
     checks.push([`the operator to ${name}`, trusts(admin.get('ssl.truststore.certificates')!, own.chain)])
-    checks.push([`the login of ${name}`, isValid(host.settings.get(BROKER_LOGIN))])
+    checks.push([`the credentials of ${name}`, isValid(host.settings.get(BROKER_JAAS))])
     for (const otherName of names) {
       const other = site.host(otherName)
       checks.push([`${name} to the broker on ${otherName}`, trusts(own.trusted, credentialsOf(other).chain)])
