@@ -52,17 +52,17 @@ export async function planFiles(target: Target, { isComplete }: { isComplete: bo
   const written = writtenTexts(target)
   const decide = (one: SystemFile): FileChange => {
     const present = machine.read(join(root, one.path))
-    const bases = written[one.path]
+    const bases = written[one.path] ?? []
     if (present === one.text) return { ...one, action: 'keep' }
     // The packages of Ottla and etcd install files that have only comments.
     if (present === null || !/^\s*[^#\s]/m.test(present))
-      return { ...one, action: isComplete && bases !== undefined ? 'keep' : 'write' }
+      return { ...one, action: isComplete && one.path in written ? 'keep' : 'write' }
     if (!isOurs)
       throw new Error(
         `${join(root, one.path)} exists, so this host may belong to another cluster. If nothing needs that file, move it away`,
       )
-    if (one.caPath === undefined) return merged(target, one, { present, bases: bases ?? [] })
-    const isInstalled = revisionOf(file.cluster) > 0 && bases?.includes(present) === true
+    if (one.caPath === undefined) return merged(target, one, { present, bases })
+    const isInstalled = revisionOf(file.cluster) > 0 && bases.includes(present)
     const keptBecause = isInstalled ? null : reasonToKeep(present, { one, file })
     return keptBecause === null ? { ...one, action: 'renew' } : { ...one, action: 'keep', text: present, keptBecause }
   }

@@ -270,7 +270,7 @@ async function changeUsers(
 }
 
 function databaseCredentialsOf({ postgres }: Cluster): string {
-  return `${postgres?.files['password-file'] ?? ''}${postgres?.files['sslkey'] ?? ''}`
+  return [postgres?.files['password-file'], postgres?.files['sslkey']].join('')
 }
 
 function textOf({ host, problem }: Obstacle): string {
