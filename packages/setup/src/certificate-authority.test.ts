@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
 import { derValues, objectIdentifier } from '@ottla/base/tls'
-import { issue, newAuthority } from './certificate-authority.ts'
+import { authorityProblem, issue, newAuthority } from './certificate-authority.ts'
 
 const NOW_MS = Date.UTC(2030)
 /** A CA of Ottla 1.1.0, whose X.509 library has also issued `ISSUED`, for the host "a". */
@@ -84,4 +84,11 @@ test('a long name is complete only as the alternative name, and an address is no
   const long = `${'a'.repeat(60)}.example.com`
   assert.deepEqual(namesOf(long), [`CN=${'a'.repeat(60)}.exa`, `DNS:${long}`])
   assert.deepEqual(namesOf('10.0.0.5'), ['CN=10.0.0.5', 'IP Address:10.0.0.5'])
+})
+
+test('a CA issues certificates until its last moment', () => {
+  const authority = newAuthority('CA', NOW_MS)
+  const endMs = NOW_MS + 3650 * DAY_MS
+  assert.equal(authorityProblem(authority, endMs), null)
+  assert.match(authorityProblem(authority, endMs + 1)!, /has expired on 2039-12-30$/)
 })

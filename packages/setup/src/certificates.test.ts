@@ -1,11 +1,19 @@
 import assert from 'node:assert/strict'
 import { createPrivateKey, generateKeyPairSync } from 'node:crypto'
 import { test } from 'node:test'
-import { issued } from '@ottla/base/testing/certificates.ts'
+import { issued, selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
 import { DAY_MS } from '@ottla/base/time'
 import { basicConstraints, newIdentity } from '@ottla/base/tls/certificate-writer'
 import { issue, newAuthority } from './certificate-authority.ts'
-import { caProblem, certificateProblem, certificatesIn, earlyCaOf, expiryOf } from './certificates.ts'
+import {
+  caProblem,
+  certificateProblem,
+  certificatesIn,
+  earlyCaOf,
+  expiryOf,
+  isIssuedBy,
+  tlsOf,
+} from './certificates.ts'
 import { nodeMachine } from './node-machine.ts'
 import { alone, ISSUING, identityOf, ROOT } from './testing/company.ts'
 
@@ -124,4 +132,32 @@ test('the CA that ends first is found, unless it outlasts the certificate', () =
   assert.equal(nameOf(below(long, 200), short.chain + long.chain), undefined)
   assert.equal(nameOf(below(long, 20), long.chain), 'CN=middle')
   assert.equal(nameOf(below(short, 20), long.chain + short.chain), 'CN=short')
+})
+
+test('of a CA and its renewal the later one counts, in any order, and a CA is named in one line', () => {
+  const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const [first, renewed] = [10, 900].map((days) => issued('root', { ca: true, keys, days }))
+  const { key, chain } = issued('a', { days: 100, issuer: first! })
+  assert.equal(earlyCaOf({ ca: renewed!.chain + first!.chain, identity: key + alone({ chain }) }), null)
+  const root = selfSigned('root')
+  assert.equal(
+    earlyCaOf({ ca: root.chain, identity: identityOf('a', { days: 100, issuer: root }) })!.name,
+    'O=Tests,CN=root',
+  )
+})
+
+test('a CA has issued a chain if it has signed any of its certificates, and its name alone is not enough', () => {
+  const namesake = issued('root', { ca: true })
+  assert.deepEqual(
+    [ROOT, { chain: alone(ISSUING) }, OTHER, namesake].map(({ chain }) => isIssuedBy(GOOD.chain, chain)),
+    [true, true, false, false],
+  )
+})
+
+test("a host connects with its own certificate, without old versions of TLS, and checks the other's name", () => {
+  const identity = GOOD.key + GOOD.chain
+  assert.deepEqual(
+    tlsOf({ ca: ROOT.chain, identity }),
+    testClientTls(ROOT, { identity: { key: identity, chain: GOOD.chain } }),
+  )
 })

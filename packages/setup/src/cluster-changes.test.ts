@@ -2,11 +2,13 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { loadConfig } from '@ottla/config'
-import { revisionOf } from './host-file.ts'
+import { type Changes, withChanges, withHost, withImport } from './cluster-changes.ts'
+import { type Cluster, revisionOf } from './host-file.ts'
+import { newCluster } from './new-cluster.ts'
 import type { Update } from './operator-directory.ts'
-import { BROKER_SETTINGS, serverProperties, settingsIn } from './system-files.ts'
+import { BROKER_JAAS, BROKER_SETTINGS, serverProperties, settingsIn } from './system-files.ts'
 import { COMPANY, identityOf } from './testing/company.ts'
-import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
+import { FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
 import { asOfFirstRelease } from './testing/first-release.ts'
 
 const set = (name: string, value: string): Update => ({ set: [[name, value]] })
@@ -55,7 +57,7 @@ for (const [update, told] of [
   [{ ...outside('a', 'b', 'a:9104'), ...set('brokers.per.host', '2') }, /outside address a:9104/],
   [{ ...outside('a', 'b', 'c:65526'), ...set('brokers.per.host', '2') }, /kafka3 is too high/],
   [{ host: 'kafka1' }, /--host needs/],
-  ...['c:0', 'c:65536', 'c:', '::1', '0.0.0.0'].map(
+  ...['c:0', 'c:65536', 'c:', 'c:d', '::1', '0.0.0.0'].map(
     (wrong) => [outside('a', 'b', wrong), /not NAME or NAME:PORT/] as const,
   ),
   [{ removeHosts: 'kafka1' }, /runs etcd/],
@@ -229,5 +231,87 @@ test('a member of etcd moves to a new address only if it is dead, also after a m
   assert.deepEqual(
     site.fileOf('kafka1').cluster.hosts.map(({ formerNames }) => formerNames),
     [[], ['kafka5'], ['kafka3']],
+  )
+})
+
+const PLAIN = newCluster(new FakeSite().operator, NAMES.join(), {})
+const jaas = (module: string) => `${module} required username="u" password="p";`
+
+/** Returns the settings of the cluster and of each host after a change, and the notes. */
+function outcomeOf(before: Cluster, changes: Changes): [settings: string, notes: string] {
+  const notes: string[] = []
+  const after = withChanges(before, { ...changes, note: (text) => notes.push(text) })
+  assert.deepEqual(withChanges(before, changes), after)
+  return [[after, ...after.hosts].map(({ settings }) => settings.join()).join('|'), notes.join('\n')]
+}
+
+test("one command sets and removes a host's settings, and only a setting for all hosts mentions the exceptions", () => {
+  const before = withHost(PLAIN, 'kafka2', { settings: ['num.partitions=2', 'audit.enable=true'] })
+  assert.deepEqual(outcomeOf(before, { ...set('num.partitions', '3'), unset: ['audit.enable'], host: ' kafka2 ' }), [
+    '||num.partitions=3|',
+    '',
+  ])
+  assert.match(outcomeOf(before, set('audit.enable', 'false'))[1], /^kafka2 keeps its own audit.enable/)
+  assert.throws(() => withChanges(before, { ...set(' audit.enable ', 'true'), unset: ['audit.enable'] }), /in both/)
+})
+
+test('a rack can be set only for a host that was created without one', () => {
+  const before = withHost(PLAIN, 'kafka2', { rack: 'x' })
+  assert.equal(outcomeOf(before, { ...set('broker.rack', 'y'), host: 'kafka3' })[0], '|||broker.rack=y')
+  assert.throws(() => withChanges(before, { ...set('broker.rack', 'y'), host: 'kafka2' }), /cannot change/)
+})
+
+const ADVERTISED = 'advertised.listeners=SASL_SSL://kafka2:9093,B://b:1'
+// biome-ignore format: a table
+const IMPORTS: [what: string, text: string, settings: string, notes: RegExp][] = [
+  ['a default that is spelled out', 'node.id=2 \nnum.partitions=7\naudit.enable=false', 'num.partitions=7,audit.enable=false|||', /^$/],
+  ['an earlier value of this host', 'node.id=1\nnum.partitions=5', 'num.partitions=7|||', /^num.partitions .*earlier value.*use --set$/],
+  ['an earlier value of another host', 'node.id=2\nnum.partitions=5', 'num.partitions=5|||', /^$/],
+  ['an earlier value in a file of no host', 'num.partitions=5', 'num.partitions=5|||', /^$/],
+  ['an earlier value that only the installation sets', 'node.id=1\nnum.partitions=7\nbroker.rack=old', 'num.partitions=7|||', /^broker.rack .*earlier value of this directory$/],
+  ['a file of a host that lacks a setting', 'node.id=2', 'num.partitions=7|||', /^file lacks num.partitions.*$/],
+  ['a rack in a file of no host', 'broker.rack=x', 'num.partitions=7|||', /^broker.rack .*installation sets it.*$/],
+  ['a name with a space', 'a\\ b=1', 'num.partitions=7|||', /^a b was not imported.*$/],
+  ["the brokers' JAAS entry without a user", `${BROKER_JAAS}=M required;`, 'num.partitions=7|||', /^listener.* was not imported.*$/],
+]
+
+for (const [what, text, settings, notes] of IMPORTS) {
+  test(`an import of ${what}`, () => {
+    const before = withHost({ ...PLAIN, settings: ['num.partitions=7'] }, 'kafka1', { rack: 'new' })
+    const earlier = [withHost(PLAIN, 'kafka1', { rack: 'old', settings: ['num.partitions=5'] })]
+    const outcome = outcomeOf(before, { ...file(text), earlier })
+    assert.equal(outcome[0], settings)
+    assert.match(outcome[1], notes)
+  })
+}
+
+test('imported addresses and racks belong to the host of the file, if it has one', () => {
+  const imported = (text: string) => withImport(PLAIN, { name: 'file', text })
+  assert.deepEqual(imported(`node.id=2\n${ADVERTISED}`), withHost(PLAIN, 'kafka2', { settings: [ADVERTISED] }))
+  assert.deepEqual(imported('broker.rack=x'), { ...PLAIN, settings: ['broker.rack=x'] })
+})
+
+test("another listener's JAAS entry is an ordinary setting", () => {
+  const line = (module: string) => `listener.name.outside.plain.sasl.jaas.config=${jaas(module)}`
+  const after = withImport({ ...PLAIN, settings: [line('Old')] }, { name: 'file', text: `node.id=1\n${line('New')}` })
+  assert.deepEqual(after, { ...PLAIN, settings: [line('New')] })
+})
+
+test('a password has no character that the file of the first users would have to escape', () => {
+  for (const adminPassword of ['', '"a', 'a\\b', 'a\nb'])
+    assert.throws(() => withChanges(PLAIN, { adminPassword }), /must not be empty/)
+  const { passwords } = withChanges(PLAIN, { adminPassword: 'é ]' })
+  assert.deepEqual(passwords, { ...PLAIN.passwords, admin: 'é ]' })
+})
+
+test('addresses may have spaces and capitals, and the last broker may have the highest port', () => {
+  const changes = { ...outside(' A ', 'b:1', 'c:65525'), ...set('brokers.per.host', '2') }
+  assert.deepEqual(
+    withChanges(PLAIN, changes).hosts.map((host) => host.outside),
+    [
+      { name: 'a', port: 9094 },
+      { name: 'b', port: 1 },
+      { name: 'c', port: 65_525 },
+    ],
   )
 })

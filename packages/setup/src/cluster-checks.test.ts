@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BROKER_SETTINGS } from './system-files.ts'
+import { brokerTls, checkCluster } from './cluster-checks.ts'
+import { planFiles } from './file-changes.ts'
+import { planInstallation } from './install-plan.ts'
+import type { AskBroker, BrokerView } from './machine.ts'
+import { BROKER_SETTINGS, serverProperties, settingsIn } from './system-files.ts'
+import { ROOT } from './testing/company.ts'
 import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
 import { asOfFirstRelease } from './testing/first-release.ts'
 
@@ -129,4 +134,108 @@ test('a new host takes the id of a broker on another host only when that one is 
   assert.deepEqual(site.host('kafka4').state, before)
   site.brokers.delete(2)
   assert.equal((await site.install('kafka4', REPLACE))!.error, null)
+})
+
+const POSTGRES = { postgres: 'postgres://me@db/app' }
+const view = (brokers: BrokerView['brokers'] = [], settings = new Map<string, string>()): BrokerView => ({
+  type: 'answered',
+  clusterId: 'ours',
+  brokers,
+  settings,
+})
+
+/** Returns the warnings and the error for kafka2, if the others answer with these brokers and further settings. */
+async function findingsOf(site: FakeSite, { lines = '', brokers = [[]] as BrokerView['brokers'][] }): Promise<string> {
+  const settings = settingsIn(serverProperties(site.fileOf('kafka1')) + lines)
+  const target = site.targetOf('kafka2', { askBroker: async () => view([], settings) })
+  const answers = new Map(brokers.map((list, index) => [`other${index}`, view(list)]))
+  const changes = await planFiles(target, { isComplete: false })
+  site.output = ''
+  const error = await checkCluster(target, { changes, answers }).then(() => '', String)
+  return site.output + error
+}
+
+test('a difference in security is refused, another is reported, and what belongs to one host is none', async () => {
+  const site = await siteWith([], POSTGRES)
+  const own = [
+    ['num.partitions', '2'],
+    ['log.retention.hours', '2'],
+  ] as const
+  await site.prod.update({ set: own, host: 'kafka3' })
+  for (const line of [
+    'authorizer.class.name=',
+    'super.users=User:b',
+    'allow.everyone.if.no.acl.found=true',
+    'sasl.enabled.mechanisms=PLAIN',
+  ])
+    assert.match(await findingsOf(site, { lines: line }), new RegExp(`^Error: The running brokers have ${line}, but`))
+  assert.match(await findingsOf(site, { lines: 'num.io.threads=3' }), /^Warning: .* values of num.io.threads than.*\n$/)
+  const ofOneHost = ['broker.id', 'broker.rack', 'listeners', 'listener.security.protocol.map', 'cordoned.log.dirs']
+  const lines = [...ofOneHost, 'log.dirs', 'log.retention.hours'].map((name) => `${name}=7\n`).join('')
+  assert.equal(await findingsOf(site, { lines }), '')
+})
+
+test('a broker with this id counts as running if any other host still sees it', async () => {
+  const broker = { nodeId: 2, host: 'old', port: 9093 }
+  const brokers = [[{ ...broker, isFenced: true as const }], [broker]]
+  assert.match(await findingsOf(await siteWith([], POSTGRES), { brokers }), /but that broker runs on old/)
+})
+
+test('the advice for missing brokers makes room for the highest', async () => {
+  const brokers = [[2, 1002, 3002, 2002, 4001].map((nodeId) => ({ nodeId, host: 'kafka2', port: 9093 }))]
+  const site = await siteWith([], { ...POSTGRES, set: [['brokers.per.host', '2']] })
+  assert.match(await findingsOf(site, { brokers }), /expects broker 3002, 2002 on .*brokers.per.host=4\n/)
+})
+
+test('a rejected password is tried for two seconds, unless the command is interrupted', async () => {
+  const site = await siteWith([], POSTGRES)
+  const startMs = site.nowMs
+  const askBroker: AskBroker = async () => ({ type: 'rejected', reason: 'unknown user' })
+  await site.refuses(/aborted/, { askBroker, signal: AbortSignal.abort() })
+  await site.refuses(/password in this file \(unknown user\)/, { askBroker })
+  assert.equal(site.nowMs - startMs, 2_000)
+})
+
+test('the brokers are asked with SCRAM, and the reason why admin cannot read their settings is told', async () => {
+  const site = await siteWith([], POSTGRES)
+  const askBroker: AskBroker = async (_, { login }) =>
+    login.username === 'admin' ? { type: 'unreachable', reason: `no ${login.mechanism}` } : view()
+  await site.refuses(/as the user admin \(no SCRAM-SHA-256\)/, { askBroker })
+})
+
+test('a broker that starts during the checks, and rejects the password, stops the installation', async () => {
+  const site = await siteWith(['kafka3'], POSTGRES)
+  site.closedPorts.add(9093)
+  await site.refuses(/^A broker runs on kafka3, but/)
+  site.users.set('broker', 'changed')
+  site.host('kafka2').intercept = ({ url }) => void (url.port === '9644' && site.closedPorts.clear())
+  await site.refuses(/reject the brokers' password/)
+})
+
+test("a host whose operator has removed the brokers' credentials asks no broker", async () => {
+  const site = await siteWith(['kafka1'], POSTGRES)
+  await site.install('kafka2', { job: 'stage' })
+  const { files } = site.host('kafka2')
+  files.set(BROKER_SETTINGS, files.get(BROKER_SETTINGS)!.replace(/.*jaas.*\n/, ''))
+  assert.equal((await site.install('kafka2', { askBroker: () => assert.fail('asked') }))!.error, null)
+})
+
+test("other brokers are trusted by the file's CA, and by any on the host", async () => {
+  const site = await siteWith([])
+  const { ca } = site.fileOf('kafka2').listener
+  const trusted = () => brokerTls(site.targetOf('kafka2')).trusted
+  assert.equal(trusted(), ca)
+  site.host('kafka2').files.set('/etc/ottla/ca.pem', ca)
+  assert.equal(trusted(), ca)
+  site.host('kafka2').files.set('/etc/ottla/ca.pem', `# Ours\n${ROOT.chain}`)
+  assert.equal(trusted(), ca + ROOT.chain)
+})
+
+test('one broker that accepts the password outweighs one that rejects it, without a wait', async () => {
+  const site = await siteWith(['kafka1', 'kafka3'], POSTGRES)
+  const startMs = site.nowMs
+  const askBroker: AskBroker = async (address, how) =>
+    address === 'kafka1:9093' ? { type: 'rejected', reason: 'no' } : await site.host('kafka2').askBroker(address, how)
+  await planInstallation(site.targetOf('kafka2', { askBroker }))
+  assert.equal(site.nowMs, startMs)
 })

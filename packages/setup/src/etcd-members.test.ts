@@ -116,3 +116,10 @@ test('a replacement gives up after half a minute, or when it is interrupted', as
   await assert.rejects(membersOf(site).replace(plan, signal), /503 unhealthy cluster\. You can run this command again/)
   assert.equal(site.nowMs - startMs, 29_000)
 })
+
+test('a replacement continues after the old member has been removed', async () => {
+  const site = await afterLoss()
+  site.members = site.members.filter(({ host }) => host !== 'kafka2')
+  await site.install('kafka2', REPLACE)
+  site.assertWhole()
+})

@@ -4,10 +4,11 @@ import { DAY_MS } from '@ottla/base/time'
 import { issue, newAuthority } from './certificate-authority.ts'
 import { ownershipOf, planFiles, withoutSecrets } from './file-changes.ts'
 import { systemFiles } from './system-files.ts'
-import { alone, COMPANY, ISSUING, identityOf } from './testing/company.ts'
+import { alone, COMPANY, ISSUING, identityOf, ROOT } from './testing/company.ts'
 import { type FakeSite, type Installation, NAMES, siteWith } from './testing/fake-hosts.ts'
 
 const SETTINGS = '/etc/ottla/server.properties'
+const CA = '/etc/ottla/ca.pem'
 const LISTENER = '/etc/ottla/broker.pem'
 const ETCD = '/etc/etcd/broker.pem'
 
@@ -133,4 +134,67 @@ test('a placeholder for the CA is replaced, and not trusted', async () => {
   site.host('kafka2').files.set('/etc/ottla/ca.pem', '# Put the CA here\n')
   const changes = await planFiles(site.targetOf('kafka2'), { isComplete: false })
   assert.deepEqual(new Set(changes.map(({ action }) => action)), new Set(['write']))
+})
+
+test('a dry run hides only the secrets', () => {
+  for (const [parts, text, shown] of [
+    ['users', 'M=[name=a,password=b c]\n', 'M=[name=a,password=********]\n'],
+    ['settings', '# Plain\n  ! a = b=c\na=1\n', '# Plain\n  ! a =********\na=1\n'],
+    ['settings', 'ETCD_INITIAL_CLUSTER=a#b=c\n', 'ETCD_INITIAL_CLUSTER=a#b=c\n'],
+    [undefined, '# a=b', '# a=b'],
+  ] as const)
+    assert.equal(withoutSecrets({ path: '/a.pem/password/b', text, reader: null, ...(parts && { parts }) }), shown)
+})
+
+test('the plan names the settings that change and the hand edits that stay, and a file of CAs as a whole', async () => {
+  const site = await siteWith(['kafka2'])
+  const { files } = site.host('kafka2')
+  files.set(SETTINGS, `${files.get(SETTINGS)}log.retention.hours=1\n`).set(CA, files.get(CA) + ROOT.chain)
+  await site.prod.update({ set: [['num.partitions', '2']] })
+  const changes = await planFiles(site.targetOf('kafka2'), { isComplete: true })
+  assert.deepEqual(
+    changes.flatMap(({ path, action, changed, edited }) => (changed ? [[path, action, changed, edited]] : [])),
+    [
+      [CA, 'keep', [], ['']],
+      [SETTINGS, 'update', ['num.partitions'], ['log.retention.hours']],
+    ],
+  )
+})
+
+test('a hand edit is overwritten only with --force, which keeps a copy', async () => {
+  const postgres = 'postgres://me@db/app?password-file=/db'
+  const site = await siteWith(['kafka2'], { postgres, files: { '/db': 'first' } })
+  const host = site.host('kafka2')
+  const edits = { '/etc/ottla/db-password': 'mine', [SETTINGS]: `${host.read(SETTINGS)}num.partitions=5\n` }
+  for (const [path, text] of Object.entries(edits)) host.files.set(path, text)
+  site.operator.files.set('/db', 'second')
+  await site.prod.update({ postgres, set: [['num.partitions', '2']] })
+  await site.refuses(/^.*edit of \S*db-password\n.*edit of num.partitions in \S*server.properties\n.*add --force\n/)
+  await site.install('kafka2', { isForced: true })
+  assert.equal(host.read('/etc/ottla/db-password'), 'second')
+  for (const [path, text] of Object.entries(edits)) assert.equal(host.read(`${path}.replaced-${site.nowMs}`), text)
+})
+
+test("a certificate of the cluster's CA is renewed if the new one has all its names, and is not older", async () => {
+  const site = await siteWith(['kafka2'])
+  await site.prod.update({ names: [['kafka2', 'a,b']] })
+  for (const [names, nowMs, outcome] of [
+    [['b', 'kafka2'], site.nowMs, /^renew [^:]*$/],
+    [['kafka'], site.nowMs, /^keep .* other names/],
+    [['kafka2'], site.nowMs + 1_000, /^keep .* issued later/],
+  ] as const) {
+    site.host('kafka2').files.set(LISTENER, issue(authorityOf(site), { host: 'kafka2', names, nowMs }))
+    assert.match((await changesOf(site))[0]!, outcome)
+  }
+})
+
+test("with --force, the operator's own certificate gives way to a new CA, as a lost hand edit", async () => {
+  const site = await siteWith(['kafka2'])
+  const own = issue(authorityOf(site), { host: 'kafka2', names: ['kafka2', 'public'], nowMs: site.nowMs })
+  site.host('kafka2').files.set(LISTENER, own)
+  const file = site.fileOf('kafka2')
+  const listener = { ca: ROOT.chain, identity: COMPANY.files['/company/kafka2.pem']! }
+  const target = { ...site.targetOf('kafka2', { isForced: true }), file: { ...file, listener } }
+  const { action, conflicts } = (await planFiles(target, { isComplete: true })).find(({ path }) => path === LISTENER)!
+  assert.deepEqual([action, conflicts], ['renew', ['']])
 })

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { DAY_MS } from '@ottla/base/time'
 import { COMPANY, OTHER_COMPANY } from './testing/company.ts'
-import { CLUSTER_ID, type FakeHost, type FakeSite, NAMES, siteWith, WAL } from './testing/fake-hosts.ts'
+import { CLUSTER_ID, type FakeHost, FakeSite, NAMES, siteWith, WAL } from './testing/fake-hosts.ts'
 
 const POSTGRES = { postgres: 'postgres://me@db/app' }
 const META = '/var/lib/ottla/meta.properties'
@@ -210,6 +211,7 @@ test('cloud-init is reported if it will rewrite /etc/hosts', async () => {
   const header = { '/etc/hosts': "# Your system has configured 'manage_etc_hosts' as True." }
   for (const [files, isReported] of [
     [header, true],
+    [{ '/etc/cloud/cloud.cfg': 'manage_etc_hosts:  "template"' }, true],
     [{ '/etc/cloud/cloud.cfg': 'a: 1\nmanage_etc_hosts: localhost' }, true],
     [
       { '/etc/cloud/cloud.cfg': '# manage_etc_hosts: true', '/etc/cloud/cloud.cfg.d/a.cfg~': 'manage_etc_hosts: true' },
@@ -229,4 +231,55 @@ test('cloud-init is reported if it will rewrite /etc/hosts', async () => {
     await site.install('kafka2')
     assert.equal(/cloud-init will rewrite/.test(site.output), isReported, JSON.stringify(files))
   }
+})
+
+test('one named source address for each other member is enough, and a member without a route is no problem', async () => {
+  const site = await siteWith([])
+  const host = site.host('kafka2')
+  host.names.set('kafka1', ['2001:db8::1', '192.0.2.1'])
+  const sources: Record<string, string> = { '2001:db8::1': '2001:db8::2', '192.0.2.1': '192.0.2.2', '192.0.2.2': '::1' }
+  Object.assign(host, { sourceAddress: async (address: string) => sources[address] ?? null })
+  await site.install('kafka2')
+  await site.prod.addHosts('kafka4', {})
+  site.boot('kafka4').source = '192.0.2.9'
+  await site.install('kafka4')
+})
+
+test('cloud-init is not reported if all hosts are known by their addresses', async () => {
+  for (const [names, isReported] of [
+    ['192.0.2.1,192.0.2.2,192.0.2.3', false],
+    ['kafka1,192.0.2.2,192.0.2.3', true],
+  ] as const) {
+    const site = new FakeSite(names.split(','))
+    await site.prod.create(names, POSTGRES)
+    site.host('192.0.2.2').files.set('/etc/cloud/cloud.cfg', 'manage_etc_hosts: true')
+    await site.install('192.0.2.2')
+    assert.equal(/cloud-init .* docs.operate.cloud-machines.md/.test(site.output), isReported)
+  }
+})
+
+test('the port for outside clients must be free if the host has an outside address', async () => {
+  const site = await siteWith([], { outside: NAMES.map((name) => [name, `${name}.example`] as const) })
+  site.host('kafka2').files.set('/proc/net/tcp', socket(9094))
+  await site.refuses(/^Port 9094 is in use/)
+})
+
+test("data without a cluster id is not this broker's, whether or not another broker answers", async () => {
+  for (const [others, warning] of [
+    [[], /^Warning: No other broker answers/],
+    [['kafka1'], /^$/],
+  ] as const) {
+    const site = await siteWith(others, POSTGRES)
+    site.host('kafka2').files.set(META, 'node.id=2')
+    await site.refuses(/ottla has data/)
+    assert.match(site.output, warning)
+  }
+})
+
+test('the checks wait for a host that answers slowly', async () => {
+  const site = await siteWith(['kafka1'])
+  const host = Object.assign(site.host('kafka2'), { clockErrorMs: 60_000 })
+  const { http } = host
+  host.http = (request) => setImmediate().then(() => http(request))
+  await site.refuses(/clock differs/)
 })

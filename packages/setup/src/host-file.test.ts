@@ -67,3 +67,9 @@ test('a host has a DNS name or an IPv4 address', () => {
   const addresses = ['256.0.0.1', '10.0.0.256', '10.0.0', '10.0.0.1.2', '10.0.0.05', '1', 1, ['a']]
   assert.deepEqual([...good, ...bad, ...addresses].filter(isHostName), good)
 })
+
+test('the description that a cluster comes from is read, and checked as well', () => {
+  const withOrigin = (origin: object) => JSON.stringify({ ...FILE.cluster, origin })
+  assert.deepEqual(parseCluster(withOrigin(FILE.cluster), 'cluster.json').origin, FILE.cluster)
+  assert.throws(() => parseCluster(withOrigin({}), 'cluster.json'), /is damaged/)
+})

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
 import { issue, newAuthority } from './certificate-authority.ts'
-import { RECORD } from './host-record.ts'
-import { BROKER_SETTINGS } from './system-files.ts'
+import { beginRecord, pendingRestarts, RECORD, readRecord, writtenTexts } from './host-record.ts'
+import { BROKER_SETTINGS, systemFiles } from './system-files.ts'
+import { COMPANY, ROOT } from './testing/company.ts'
 import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
+import { rotationOf } from './testing/fake-rotation.ts'
 import { asOfFirstRelease } from './testing/first-release.ts'
 
 const CA = '/etc/ottla/ca.pem'
@@ -133,4 +135,68 @@ test("a database's new password and files reach an installed host, and need no r
   assert.match(`${(await site.install('kafka2'))!.advice}`, /rolling restart.*systemctl restart ottla'$/)
   assert.equal(host.read('/etc/ottla/db-ca.pem'), site.operator.read('/ca'))
   await assert.rejects((await siteWith([])).prod.update({ postgres }), /keeps its metadata in etcd/)
+})
+
+test('a value that an earlier file had is a hand edit once the later file is installed', async () => {
+  const site = await siteWith(['kafka2'], partitions(1))
+  const { files } = site.host('kafka2')
+  const first = files.get(BROKER_SETTINGS)!
+  await site.prod.update(partitions(2))
+  await site.install('kafka2')
+  files.set(BROKER_SETTINGS, first)
+  await site.install('kafka2')
+  assert.equal(files.get(BROKER_SETTINGS), first)
+})
+
+test('a service needs a restart from a staged change of its files until it has restarted', async () => {
+  const site = await siteWith(NAMES)
+  const host = site.host('kafka2')
+  const pendingAfter = async (root: string) => {
+    await site.install('kafka2', { job: 'stage', root })
+    return await pendingRestarts(host)
+  }
+  await pendingAfter('/image')
+  await rotationOf(site).take(1)
+  assert.deepEqual(await pendingAfter('/'), ['etcd'])
+  assert.match(`${(await site.install('kafka2'))!.advice}`, /systemctl restart etcd ottla'$/)
+  await site.prod.update(partitions(2))
+  assert.deepEqual([await pendingAfter('/image'), readRecord(host, '/image')!.restarts], [['etcd'], {}])
+  assert.deepEqual(await pendingAfter('/'), ['etcd', 'ottla'])
+  await host.run('systemctl', ['restart', 'etcd'])
+  assert.deepEqual(await pendingRestarts(host), ['ottla'])
+})
+
+test("a change of etcd's settings needs its restart, and a stopped service needs none", async () => {
+  const site = await siteWith(NAMES)
+  const target = site.targetOf('kafka2')
+  site.host('kafka2').services.ottla.isRunning = false
+  const files = systemFiles(target.file).filter(({ parts }) => parts === 'settings')
+  await beginRecord(
+    target,
+    files.map((file) => ({ ...file, action: 'update' })),
+  )
+  assert.deepEqual(await pendingRestarts(target.machine), ['etcd'])
+  assert.deepEqual(await pendingRestarts(site.operator), [])
+})
+
+test('a host of 1.1.0 gets a change of its own settings, and a host that was added since is installed', async () => {
+  const site = asOfFirstRelease(await siteWith(NAMES))
+  await site.prod.update({ ...partitions(2), host: 'kafka2' })
+  await site.prod.addHosts('kafka4', {})
+  site.boot('kafka4')
+  for (const name of ['kafka2', 'kafka4']) assert.equal((await site.install(name))!.error, null)
+  assert.match(site.host('kafka2').read(BROKER_SETTINGS)!, /^num.partitions=2$/m)
+})
+
+test("on a host of 1.1.0, the CAs of the file and of the cluster count as installed, and the operator's do not", async () => {
+  const site = asOfFirstRelease(await siteWith(['kafka2'], COMPANY))
+  const [ofCluster, own] = [site.fileOf('kafka2').etcd!.ca, newAuthority('Clients', site.nowMs).chain]
+  const { files } = site.host('kafka2')
+  const damaged = own.replace(/\n.*\n/, '\n')
+  files.set(CA, `# Ours\n${own}${ROOT.chain}${damaged}${ofCluster}`).delete('/etc/etcd/ca.pem')
+  const written = writtenTexts(site.targetOf('kafka2'))
+  assert.deepEqual(
+    [CA, '/etc/etcd/ca.pem', IDENTITY].map((path) => written[path]),
+    [[ROOT.chain + ofCluster], [ofCluster], []],
+  )
 })

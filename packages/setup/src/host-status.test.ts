@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HostStatus } from './host-status.ts'
+import type { AskBroker } from './machine.ts'
+import { COMPANY } from './testing/company.ts'
 import { type FakeSite, type Installation, NAMES, siteWith } from './testing/fake-hosts.ts'
 
 const REPLACE = { job: 'replace' } as const
@@ -164,4 +166,85 @@ test('the first start on a large host mentions brokers.per.host, unless it is se
     assert.equal(/4 cores.*brokers\.per\.host/.test(await reportOf(site)), isMentioned)
     assert.doesNotMatch(await reportOf(site), /cores/)
   }
+})
+
+test('copying extends the wait for at most a day, and only while nothing else is wrong', async () => {
+  const site = await siteWith(NAMES)
+  const host = site.host('kafka2')
+  const { sleep } = host.timers
+  host.timers.sleep = () => sleep(3_600_000)
+  for (const [body, bytesPerHour, hours] of [
+    ['broker 2: replicas out of sync: 6\nbroker 1002: replicas out of sync: 12', 2 ** 24, 24],
+    ['replicas out of sync: 6', -(2 ** 24), 24],
+    ['replicas out of sync: 6', 2 ** 24 - 1, 1],
+    ['replicas out of sync: 6\ndisk offline', 2 ** 24, 1],
+    ['disk offline\nreplicas out of sync: 6', 2 ** 24, 1],
+  ] as const) {
+    host.intercept = ({ url }) => {
+      if (url.pathname !== '/in-sync') return undefined
+      host.free -= bytesPerHour
+      return { status: 503, body }
+    }
+    assert.equal((await msOf(site, () => site.install('kafka2'))) / 3_600_000, hours, body)
+  }
+})
+
+test('a host behind NAT asks its broker at the loopback address, and one that does not listen there by its name', async () => {
+  const site = await siteWith(NAMES)
+  for (const [closed, expected] of [
+    ['kafka2:9093', ['127.0.0.1:9093 false', 'kafka1:9093 true', 'kafka3:9093 true']],
+    ['127.0.0.1:9093', ['127.0.0.1:9093 false', 'kafka2:9093 true', 'kafka1:9093 true', 'kafka3:9093 true']],
+  ] as const) {
+    const asked: string[] = []
+    const askBroker: AskBroker = async (address, how) => {
+      asked.push(`${address} ${how.tls.checksHostName}`)
+      return address === closed ? { type: 'unreachable', reason: 'no' } : site.host('kafka2').askBroker(address, how)
+    }
+    assert.match(await reportOf(site, 'kafka2', { askBroker }), /ready and in sync/)
+    assert.deepEqual(asked, expected)
+  }
+})
+
+test('a broker that rejects this host fails the command, and one that has accepted it is not asked again', async () => {
+  const site = await siteWith(NAMES)
+  const asked: string[] = []
+  const askBroker: AskBroker = async (address, how) => {
+    asked.push(address)
+    return address === 'kafka3:9093' ? { type: 'rejected', reason: 'no' } : site.host('kafka2').askBroker(address, how)
+  }
+  assert.match(await reportOf(site, 'kafka2', { askBroker }), /broker 3 on kafka3 rejects this host: no\./)
+  assert.equal(asked.filter((address) => address === 'kafka1:9093').length, 1)
+})
+
+test('a later run does not wait for other brokers, none of which runs', async () => {
+  const site = await siteWith(NAMES)
+  for (const name of ['kafka1', 'kafka3']) site.host(name).services.ottla.isRunning = false
+  assert.equal(await msOf(site, () => site.install('kafka2')), 0)
+})
+
+test('a first host whose broker cannot start fails the command, without advice about its cores', async () => {
+  const site = await siteWith([])
+  Object.assign(site.host('kafka2'), { canStartBroker: false, cores: 8 })
+  const report = await reportOf(site)
+  assert.match(report, /broker 2: stopped.*The service ottla is not running/s)
+  assert.doesNotMatch(report, /cores/)
+})
+
+test('with PostgreSQL, etcd is neither blamed nor asked', async () => {
+  const site = await siteWith(NAMES, { postgres: 'postgres://me@db/app' })
+  site.host('kafka2').intercept = ({ url }) => {
+    if (url.port === '2380') throw Object.assign(new Error('expired'), { code: 'CERT_HAS_EXPIRED' })
+    return url.pathname === '/ready' ? { status: 503, body: 'starting' } : undefined
+  }
+  assert.match(await reportOf(site), /not ready after 120 s: starting\. /)
+})
+
+test("an expired certificate of etcd is recognized with etcd's own CA, and the healthy members are counted", async () => {
+  const site = await siteWith(NAMES, COMPANY)
+  const { ca } = site.fileOf('kafka2').etcd!
+  site.host('kafka2').intercept = ({ url, tls }) => {
+    if (url.host !== 'kafka1:2380' || tls!.trusted !== ca) return undefined
+    throw Object.assign(new Error('expired'), { code: 'CERT_HAS_EXPIRED' })
+  }
+  assert.match(await reportOf(site), /^etcd: 3 of 3 members .*The certificates of kafka1 have expired/s)
 })

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { planInstallation } from './install-plan.ts'
+import { BROKER_JAAS } from './system-files.ts'
 import { CLUSTER_ID, NAMES, siteWith, WAL } from './testing/fake-hosts.ts'
+import { rotationOf } from './testing/fake-rotation.ts'
 
 const REPLACE = { job: 'replace' } as const
 const SETTINGS = '/etc/ottla/server.properties'
@@ -100,4 +102,25 @@ test('a repeated --replace changes nothing while the new member runs, and replac
   await site.install('kafka2', REPLACE)
   assert.notEqual(host.memberId, id)
   site.assertWhole()
+})
+
+test('a member that is replaced during a rotation is not restarted first, and its broker is not left locked out', async () => {
+  const site = await siteWith(NAMES)
+  await rotationOf(site).take(1)
+  const text = `${BROKER_JAAS}=ScramLoginModule required username="peer" password="new";`
+  await site.prod.update({ imported: { name: 'file', text } })
+  site.users.set('peer', 'new').delete('broker')
+  site.host('kafka2').intercept = ({ url }) => (url.pathname === '/metrics' ? { status: 200, body: '' } : undefined)
+  const restartsOf = async (how = {}) => (await planInstallation(site.targetOf('kafka2', how))).restarts
+  assert.deepEqual([await restartsOf(), await restartsOf(REPLACE)], [['etcd', 'ottla'], ['ottla']])
+})
+
+test('a file that the operator has removed stays missing, unless the files are only staged', async () => {
+  const site = await siteWith(NAMES)
+  const { files } = site.host('kafka2')
+  files.delete('/etc/ottla/users.scram')
+  await site.install('kafka2')
+  assert.equal(files.has('/etc/ottla/users.scram'), false)
+  await site.install('kafka2', { job: 'stage' })
+  assert.equal(files.has('/etc/ottla/users.scram'), true)
 })

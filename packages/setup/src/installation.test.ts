@@ -97,3 +97,40 @@ for (const [name, [installed, job, prepare]] of Object.entries(JOBS)) {
     }
   })
 }
+
+test('a command of systemd that fails ends the installation', async () => {
+  const commands = [
+    'stop etcd',
+    'daemon-reload',
+    'stop etcd',
+    'enable etcd',
+    'start --no-block etcd',
+    'enable ottla',
+    'start ottla',
+  ]
+  for (const [index, command] of commands.entries()) {
+    const site = await siteWith(['kafka1', 'kafka3'])
+    site.members.find(({ host }) => host === 'kafka2')!.hasServed = true
+    const host = site.host('kafka2')
+    const run = host.run.bind(host)
+    let left = index
+    host.run = async (program, args) =>
+      program === 'systemctl' && args[0] !== 'show' && left-- === 0 ? { isOk: false, output: 'no' } : run(program, args)
+    await assert.rejects(site.install('kafka2', { job: 'replace' }), {
+      message: `"systemctl ${command}" has failed: no`,
+    })
+  }
+})
+
+test("each file is written once: the marker first, and etcd's before the broker's", async () => {
+  const site = await siteWith([])
+  const host = site.host('kafka2')
+  const [paths, write] = [[] as string[], host.write.bind(host)]
+  host.write = (path, ...rest) => {
+    if (!path.endsWith('setup.json')) paths.push(path.replaceAll('\\', '/').replace('/etc/', ''))
+    write(path, ...rest)
+  }
+  await site.install('kafka2')
+  assert.deepEqual(paths.slice(0, 4), ['ottla/setup.id', 'etcd/ca.pem', 'etcd/broker.pem', 'default/etcd'])
+  assert.deepEqual(paths, [...new Set(paths)])
+})

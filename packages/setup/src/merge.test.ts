@@ -69,3 +69,31 @@ test('the parts of a file have all its text', () => {
         text,
       )
 })
+
+test('after an interrupted installation, a value of any base is no hand edit, and without a base every one is', () => {
+  const outcomeOf = (bases: string[]) => merge('settings', { bases, present: 'a=1\n', offered: 'a=2\n' })
+  assert.deepEqual(outcomeOf(['a=1\n', 'a=2\n']), { text: 'a=2\n', changed: ['a'], edited: [], conflicts: [] })
+  assert.deepEqual(outcomeOf([]), { text: 'a=2\n', changed: ['a'], edited: [], conflicts: ['a'] })
+})
+
+// biome-ignore format: a table
+const KEYS: [kind: Parameters<typeof partsOf>[0], text: string, keys: (string | null)[]][] = [
+  ['settings', ' \t\f! a\\\nb=1\nc=#\\\nd\n', [null, 'b', 'c']],
+  ['users', `# ${user('a')}\nM=[password=p,name=bob]\nM=[username=c]\n`, [null, null, 'the user bob (M)', null]],
+  ['certificates', `# a\n${pem('a\r\nb').trim()} # b\n`, [null, '-----BEGINCERTIFICATE-----ab-----ENDCERTIFICATE-----', null]],
+  [undefined, 'a\nb\n', ['']],
+]
+
+for (const [kind, text, keys] of KEYS) {
+  test(`a file of ${kind ?? 'no kind'} is split into its parts`, () =>
+    assert.deepEqual(
+      partsOf(kind, text).map(({ key }) => key),
+      keys,
+    ))
+}
+
+test("spaces around a user are no edit, but the module of another listener's JAAS entry is", () => {
+  assert.deepEqual(merge('users', { bases: [user('a')], present: ` ${user('a')}`, offered: user('a') }).edited, [])
+  const [base, present] = ['M', 'Own'].map((module) => `other.${jaas(module, '1')}`) as [string, string]
+  assert.equal(merge('settings', { bases: [base], present, offered: base }).edited.length, 1)
+})

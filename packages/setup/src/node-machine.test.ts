@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import childProcess from 'node:child_process'
+import dgram from 'node:dgram'
 import dns from 'node:dns/promises'
+import { EventEmitter } from 'node:events'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { basename } from 'node:path'
@@ -162,4 +164,24 @@ test('a program has a time limit, and its result has both streams, or else the e
     ending = given
     assert.deepEqual(await machine.run('program', []), result)
   }
+})
+
+test('the source address is that of a connected socket of the right family, which is closed again', async (t) => {
+  const events: string[] = []
+  let failure: 'connect' | 'bind' | null = null
+  replace(t, dgram, 'createSocket', (type: string) => {
+    const socket = Object.assign(new EventEmitter(), {
+      connect: (_: number, __: string, done: (error?: Error) => void) =>
+        failure === 'bind'
+          ? socket.emit('error', new Error('EPERM'))
+          : done(failure ? new Error('No route') : undefined),
+      address: () => ({ address: `own ${type}` }),
+      close: () => events.push('closed'),
+    }) as EventEmitter
+    return socket
+  })
+  assert.equal(await machine.sourceAddress('192.0.2.1'), 'own udp4')
+  assert.equal(await machine.sourceAddress('2001:db8::1'), 'own udp6')
+  for (failure of ['connect', 'bind'] as const) assert.equal(await machine.sourceAddress('192.0.2.1'), null)
+  assert.equal(events.length, 4)
 })

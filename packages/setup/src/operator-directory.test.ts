@@ -165,3 +165,65 @@ test('a chain that a client would reject is refused', async () => {
   site.operator.files.set('/company/ca.pem', alone(ISSUING) + issued('other', { ca: true }).chain)
   await refuses(site, create, 'invalid', /^The certificate of kafka1 is not from the root CA/)
 })
+
+test("an added host needs only its own certificate of the company's CA, and a missing file stays missing", async () => {
+  const site = await siteWith([], COMPANY)
+  const { listener, etcd } = site.fileOf('kafka1')
+  site.operator.files.set('/new/d.pem', identityOf('d')).delete('/prod/kafka3.host')
+  const added = await site.prod.addHosts('d', { certificates: '/new' })
+  assert.deepEqual([added, site.operator.read('/prod/kafka3.host')], [[site.fileOf('d')], null])
+  assert.deepEqual([site.fileOf('kafka1').listener, site.fileOf('kafka1').etcd], [listener, etcd])
+})
+
+test('an update writes a missing file again if it can issue the certificates, and fails if no host would have one', async () => {
+  for (const [options, change] of [
+    [{}, {}],
+    [COMPANY, { certificates: '/company' }],
+    [{ ...COMPANY, postgres: 'postgres://me@db/app' }, { certificates: '/company' }],
+  ] as const) {
+    const site = await siteWith([], options)
+    site.operator.files.delete('/prod/kafka3.host')
+    await site.prod.update(change)
+    assert.equal(site.fileOf('kafka3').host.nodeId, 3)
+  }
+  const site = await siteWith([], COMPANY)
+  site.operator.files.delete('/prod/kafka3.host')
+  assert.equal((await site.prod.update({ names: [['kafka1', 'a']] })).files.length, 2)
+  for (const name of NAMES) site.operator.files.delete(`/prod/${name}.host`)
+  await refuses(site, () => site.prod.update({}), 'invalid', /with --certificates/)
+  const own = await siteWith([])
+  await refuses(own, () => own.prod.update({ certificates: '/company' }), 'invalid', /come from its ca.key/)
+})
+
+test("the names that a company's certificate lacks are listed, and its common name does not count", async () => {
+  const site = companySite()
+  const { key, chain } = issued('a', { hosts: ['10.0.0.1'], issuer: ISSUING })
+  site.operator.files.set('/company/10.0.0.1.pem', key + chain)
+  await site.prod.create('10.0.0.1,kafka2,kafka3', COMPANY)
+  const notes: string[] = []
+  await site.prod.update({ names: [['10.0.0.1', 'a,b']], note: (text) => notes.push(text) })
+  assert.deepEqual(notes, ["Your CA's certificate of 10.0.0.1 lacks a, b"])
+})
+
+test('the history has the settings before each change of them, without secrets', async () => {
+  const site = await siteWith([], { set: [['num.partitions', '1']] })
+  const secret = 'gateway.jwt.secret=0123456789abcdef0123456789abcdef'
+  await site.prod.update({ imported: { name: 'file', text: secret } })
+  await site.prod.renew({})
+  await site.prod.update({ unset: ['gateway.jwt.secret'] })
+  const { history, origin } = site.fileOf('kafka1').cluster
+  assert.deepEqual(
+    [origin, history.map(({ earlierSettings }) => earlierSettings)],
+    [null, [null, ['num.partitions=1'], null, ['num.partitions=1']]],
+  )
+})
+
+test('only an import reads the earlier descriptions, and only those in the numbered directories', async () => {
+  const site = await siteWith([])
+  const imported = { name: 'file', text: 'num.partitions=2' }
+  site.operator.files.set('/prod/replaced/mine/cluster.json', 'damaged').set('/prod/replaced/3/a.host', '')
+  await site.prod.update({ imported })
+  site.operator.files.set('/prod/replaced/3/cluster.json', 'damaged')
+  await refuses(site, () => site.prod.update({ imported }), 'invalid', /3.cluster.json is damaged/)
+  await site.prod.update({ unset: ['num.partitions'] })
+})

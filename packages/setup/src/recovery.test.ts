@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileText } from './host-file.ts'
 import { RECORD } from './host-record.ts'
+import type { AskBroker } from './machine.ts'
 import { exportHost, recoverDirectory } from './recovery.ts'
 import { BROKER_SETTINGS } from './system-files.ts'
-import { COMPANY, ROOT } from './testing/company.ts'
+import { COMPANY, OTHER_COMPANY, ROOT } from './testing/company.ts'
 import { type FakeSite, NAMES, siteWith } from './testing/fake-hosts.ts'
 import { lockouts, rotate } from './testing/fake-rotation.ts'
 
@@ -101,10 +102,11 @@ test('the newest revision on any host counts', async () => {
 test('files that do not describe one whole cluster are refused', async () => {
   const site = await siteWith(NAMES)
   const { files } = site.operator
-  const refuses = (reason: RegExp) => assert.throws(() => recoverDirectory(site.operator, '/prod'), reason)
-  refuses(/already has cluster.json/)
+  const refuses = (message: RegExp, code = 'invalid') =>
+    assert.throws(() => recoverDirectory(site.operator, '/prod'), { message, code })
+  refuses(/already has cluster.json/, 'existing-file')
   await lose(site, { names: [] })
-  refuses(/has no file HOST.host/)
+  refuses(/has no file HOST.host/, 'missing-file')
   await lose(site)
   const [text, { cluster }] = [files.get('/prod/kafka2.host')!, site.fileOf('kafka2')]
   for (const [damaged, reason] of [
@@ -122,7 +124,62 @@ test('files that do not describe one whole cluster are refused', async () => {
 
 test('only root exports, and only an installed host', async () => {
   const host = (await siteWith([])).host('kafka1')
-  await assert.rejects(exportHost(host, host.askBroker), /setup.id does not exist/)
+  await assert.rejects(exportHost(host, host.askBroker), { code: 'missing-file', message: /setup.id does not exist/ })
   host.isRoot = false
-  await assert.rejects(exportHost(host, host.askBroker), /as root/)
+  await assert.rejects(exportHost(host, host.askBroker), { code: 'not-root', message: /as root/ })
+})
+
+test('in the middle of a rotation, the directory trusts each CA of any host once', async () => {
+  const site = await siteWith(NAMES, { ...COMPANY, files: { ...COMPANY.files, ...OTHER_COMPANY.files } })
+  await rotate(site, [1], { ...OTHER_COMPANY, hosts: ['kafka2'] })
+  const cas = () => ['ca.pem', 'etcd-ca.pem'].map((name) => site.operator.read(`/prod/${name}`))
+  const before = cas()
+  await lose(site)
+  const [first] = recoverDirectory(site.operator, '/prod')
+  assert.deepEqual([cas(), [first!.listener.ca, first!.etcd!.ca]], [before, before])
+})
+
+test("a recovered directory ignores other files, and has a CA for etcd only beside a company's", async () => {
+  const site = await siteWith(NAMES)
+  await lose(site)
+  site.operator.files.set('/prod/notes.txt', '')
+  recoverDirectory(site.operator, '/prod')
+  assert.equal(site.operator.read('/prod/etcd-ca.pem'), null)
+})
+
+test('a host of 1.1.0 exports one entry for each host, and ignores spaces after its settings', async () => {
+  const site = await siteWith(NAMES, { ...POSTGRES, racks: 'a,b,c', set: [['brokers.per.host', '2']] })
+  const host = site.host('kafka2')
+  host.files.set(BROKER_SETTINGS, host.read(BROKER_SETTINGS)!.replaceAll('\n', ' \n')).delete(RECORD)
+  const askBroker: AskBroker = (address, how) =>
+    how.login.mechanism === 'SCRAM-SHA-256' ? host.askBroker(address, how) : assert.fail('Unknown mechanism')
+  const { cluster } = await exportHost(host, askBroker)
+  assert.deepEqual(
+    [cluster.hosts.map(({ name, rack }) => `${name} ${rack}`), cluster.postgres],
+    [['kafka2 b', 'kafka1 null', 'kafka3 null'], site.fileOf('kafka2').cluster.postgres],
+  )
+  host.files.set('/etc/ottla/users.scram', '')
+  await assert.rejects(exportHost(host, askBroker), /lacks the user admin/)
+})
+
+test('files of 1.1.0 must name at least three hosts, and every member of etcd', async () => {
+  for (const [options, gone] of [
+    [POSTGRES, [3, 4]],
+    [{}, [3]],
+  ] as const) {
+    const site = await siteWith(NAMES, options)
+    site.brokers.set(4, 'kafka4')
+    for (const id of gone) site.brokers.delete(id)
+    await lose(site, { names: ['kafka1', 'kafka2'], hasRecords: false })
+    assert.throws(() => recoverDirectory(site.operator, '/prod'), /do not name all hosts/)
+  }
+})
+
+test('hosts of 1.1.0 are listed by their ids, whichever has been exported', async () => {
+  const site = await siteWith(NAMES)
+  await lose(site, { names: ['kafka3'], hasRecords: false })
+  assert.deepEqual(
+    recoverDirectory(site.operator, '/prod')[0]!.cluster.hosts.map(({ name }) => name),
+    NAMES,
+  )
 })

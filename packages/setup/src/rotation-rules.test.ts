@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Cluster } from './host-file.ts'
-import { type Credentials, obstaclesOf } from './rotation-rules.ts'
-import { COMPANY, OTHER_COMPANY, ROOT } from './testing/company.ts'
+import { type Credentials, obstaclesOf, without } from './rotation-rules.ts'
+import { alone, COMPANY, ISSUING, OTHER_COMPANY, ROOT } from './testing/company.ts'
 
 const change = { before: ROOT.chain, after: OTHER_COMPANY.files['/other/ca.pem']! }
 const [OLD, NEW] = [COMPANY.files['/company/kafka1.pem']!, OTHER_COMPANY.files['/other/kafka1.pem']!]
@@ -40,3 +40,7 @@ for (const [index, [step, brokers, obstacles]] of CASES.entries()) {
   test(`case ${index}, after step ${step}: ${obstacles || 'no obstacle'}`, () =>
     assert.equal(found(step, brokers), obstacles))
 }
+
+test('the certificates that another file lacks are again a file of certificates', () => {
+  assert.equal(without(BOTH + alone(ISSUING), change.after), change.before + alone(ISSUING))
+})

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { RotationPorts } from './rotation.ts'
 import { BROKER_SETTINGS } from './system-files.ts'
 import { COMPANY, OTHER_COMPANY, ROOT } from './testing/company.ts'
 import { type FakeSite, NAMES, siteWith, trusts } from './testing/fake-hosts.ts'
-import { credentialsOf, lockouts, rotate, rotationOf } from './testing/fake-rotation.ts'
+import { connectTo, credentialsOf, lockouts, rotate, rotationOf } from './testing/fake-rotation.ts'
 
 const POSTGRES = { postgres: 'postgres://me@db/app?password-file=/db', files: { '/db': 'first' } }
 
@@ -73,7 +74,8 @@ for (const step of [1, 2, 3, 4] as const) {
         )
       site.changesLeft = Number.POSITIVE_INFINITY
       if (isKilled && changes > 0) assert.equal(rotationOf(site).progress()!.isDone, false)
-      await rotationOf(site).take(step)
+      const { cluster } = await rotationOf(site).take(step)
+      assert.deepEqual(cluster.formerBrokerUsers, step === 3 ? ['broker'] : [])
       assert.deepEqual(lockouts(site, NAMES), [])
       assert.ok(
         site.operator.read('/prod/admin.properties')!.includes(site.fileOf('kafka3').listener.ca.split('\n').at(-3)!),
@@ -205,9 +207,11 @@ test("with the same company's CA, only etcd's changes", async () => {
 
 test('a CA that the operator has added to the directory stays', async () => {
   const site = await siteWith(NAMES, POSTGRES)
-  site.operator.files.set('/prod/ca.pem', site.operator.read('/prod/ca.pem') + ROOT.chain)
+  const added = ROOT.chain + OTHER_COMPANY.files['/other/ca.pem']
+  site.operator.files.set('/prod/ca.pem', site.operator.read('/prod/ca.pem') + added)
   await rotate(site, [1, 2, 3, 4])
-  assert.ok(credentialsOf(site.host('kafka1')).trusted.includes(ROOT.chain))
+  for (const ca of [site.operator.read('/prod/ca.pem')!, credentialsOf(site.host('kafka1')).trusted])
+    assert.ok(ca.includes(added))
 })
 
 test('wrong options, a damaged state, and brokers that log in as admin are refused', async () => {
@@ -232,4 +236,86 @@ test("an import from a host that has not taken step 3 does not bring back the br
   await site.prod.update({ imported: { name: 'file', text } })
   await rotate(site, [3, 4])
   assert.deepEqual([lockouts(site, NAMES), site.users.has('broker')], [[], false])
+})
+
+test('the progress says whether clients need a new CA, and whether old files can still use the database', async () => {
+  const postgres = 'postgres://me@db/app?sslmode=require&password-file=/db&sslcert=/certificate&sslkey=/key'
+  const site = await siteWith([], { postgres, files: { '/db': 'first', '/certificate': 'first', '/key': 'first' } })
+  const rotation = rotationOf(site)
+  assert.equal(rotation.progress(), null)
+  const { cluster, ...progress } = await rotation.take(1)
+  assert.deepEqual(progress, { step: 1, isDone: true, changesClientCa: true, hasOldDatabaseLogin: true })
+  assert.deepEqual(cluster, site.fileOf('kafka1').cluster)
+  for (const [path, isOld] of Object.entries({ '/db': false, '/key': false, '/certificate': true })) {
+    site.operator.files.set(path, 'second')
+    await site.prod.update({ postgres })
+    assert.equal(rotation.progress()!.hasOldDatabaseLogin, isOld, path)
+    site.operator.files.set(path, 'first')
+  }
+  assert.equal((await rotationOf(await siteWith([])).take(1)).hasOldDatabaseLogin, false)
+})
+
+test('a state with any wrong value is refused', async () => {
+  const site = await siteWith([])
+  await rotationOf(site).take(1)
+  const state = JSON.parse(site.operator.read('/prod/rotation.json')!)
+  for (const damage of [
+    { step: 5 },
+    { isDone: 1 },
+    { listener: { before: '' } },
+    { etcd: { after: '' } },
+    { key: 1 },
+    { logins: { passwords: { admin: 'a', broker: 'b' } } },
+    { logins: { brokerUser: 'a', passwords: { admin: 'a' } } },
+    { databaseLogin: null },
+  ]) {
+    site.operator.files.set('/prod/rotation.json', JSON.stringify({ ...state, ...damage }))
+    assert.throws(() => rotationOf(site).progress(), /rotation.json is damaged/, JSON.stringify(damage))
+  }
+})
+
+test('a step gives the brokers 15 s to reload their files, unless it is interrupted', async () => {
+  const site = await siteWith(NAMES, POSTGRES)
+  await rotate(site, [1], { hosts: ['kafka3'] })
+  const startMs = site.nowMs
+  await assert.rejects(rotationOf(site, { signal: AbortSignal.abort() }).take(2), { name: 'AbortError' })
+  await refuses(site, () => rotationOf(site).take(2), /:\nkafka1 does not trust .*\nkafka2 does not trust .*$/)
+  assert.equal(site.nowMs - startMs, 15_000)
+})
+
+test('the brokers are asked as admin, at the addresses in admin.properties, or else at those of all hosts', async () => {
+  const site = await siteWith([])
+  await rotationOf(site).take(1)
+  const asked: unknown[] = []
+  const connect: RotationPorts['connect'] = async (bootstrap, { login, tls }) => {
+    asked.push([bootstrap, login.mechanism, login.username, tls.identity])
+    return null
+  }
+  site.operator.files.set('/prod/admin.properties', 'bootstrap.servers=tunnel:19093\n')
+  await assert.rejects(rotationOf(site, { connect }).take(2))
+  site.operator.files.delete('/prod/admin.properties')
+  await assert.rejects(rotationOf(site, { connect }).take(2))
+  assert.deepEqual(asked, [
+    ['tunnel:19093', 'SCRAM-SHA-256', 'admin', null],
+    ['kafka1:9093,kafka2:9093,kafka3:9093', 'SCRAM-SHA-256', 'admin', null],
+  ])
+})
+
+test('a connection that fails once does not let step 3 begin unchecked', async () => {
+  const site = await siteWith(NAMES, POSTGRES)
+  await rotate(site, [1])
+  await rotationOf(site).take(2)
+  let failures = 1
+  const connect: RotationPorts['connect'] = (...args) =>
+    failures-- > 0 ? Promise.reject(new Error('timed out')) : connectTo(site)(...args)
+  await refuses(site, () => rotationOf(site, { connect }).take(3, { without: NAMES }), /timed out/)
+})
+
+test("with a company's CA and PostgreSQL, a rotation makes no CA", async () => {
+  const site = await siteWith([], { ...COMPANY, postgres: 'postgres://me@db/app' })
+  for (const step of [1, 2] as const) await rotationOf(site).take(step, { ...COMPANY, without: NAMES })
+  assert.deepEqual(
+    site.operator.list('/prod').filter((name) => /key|pem/.test(name)),
+    ['ca.pem'],
+  )
 })

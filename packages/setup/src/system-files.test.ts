@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Cluster, type HostFile, PLAIN_HOST } from './host-file.ts'
-import { systemFiles, withBootstrap } from './system-files.ts'
+import { credentialsIn, systemFiles, withBootstrap } from './system-files.ts'
 
 function filesOf(cluster: Partial<Cluster>, more: Partial<HostFile> = {}) {
   const host = { ...PLAIN_HOST, name: 'a', nodeId: 4, rack: null }
@@ -121,4 +121,18 @@ test('a new bootstrap replaces only its own two variables', () => {
     }),
     `${kept}ETCD_INITIAL_CLUSTER=a,b\nETCD_INITIAL_CLUSTER_STATE=existing\n`,
   )
+})
+
+test('a password with other characters than letters and digits is quoted', () => {
+  assert.equal(
+    filesOf({ passwords: { admin: 'a]', broker: ',b' } })['/etc/ottla/users.scram']![1],
+    'SCRAM-SHA-256=[name=admin,password="a]"]\nSCRAM-SHA-256=[name=broker,password=",b"]\n',
+  )
+})
+
+test('credentials need both a user and a password', () => {
+  const both = { mechanism: 'SCRAM-SHA-256', username: 'a', password: 'b' }
+  assert.deepEqual(credentialsIn('M required password="b" username="a";'), both)
+  for (const value of [undefined, 'no entry', 'M required username="a";', 'M required password="b";'])
+    assert.equal(credentialsIn(value), null)
 })

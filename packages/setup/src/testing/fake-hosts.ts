@@ -31,6 +31,7 @@ export const NAMES = ['kafka1', 'kafka2', 'kafka3']
 const OVERRIDE = '/etc/systemd/system/ottla.service.d/override.conf'
 /** OpenSSL uses the real clock, so a site starts in the past, and its time may pass up to the present. */
 const START_MS = systemClock.wallMs() - 100 * 86_400_000
+const BOOT_MS = START_MS - 600_000
 const COUNT_OF_ALL_KEYS = { key: 'AA==', range_end: 'AA==', count_only: true }
 /** Such ids lose digits in a double. */
 const FIRST_ID = 2n ** 63n + 1n
@@ -273,7 +274,7 @@ export class FakeHost implements Machine {
   intercept: (request: OutgoingRequest) => HttpReply | undefined = () => undefined
   readonly clock = {
     wallMs: () => this.#site.nowMs + this.clockErrorMs,
-    monotonicMs: () => this.#site.nowMs - START_MS,
+    monotonicMs: () => this.#site.nowMs - BOOT_MS,
   }
   readonly handshake: Machine['handshake'] = (...args) =>
     getOrInsert(handshakes, JSON.stringify(args), () => handshakeInMemory(...args))

@@ -45,9 +45,9 @@ export function connectTo(site: FakeSite): RotationPorts['connect'] {
   }
 }
 
-export function rotationOf(site: FakeSite): Rotation {
+export function rotationOf(site: FakeSite, ports: Partial<RotationPorts> = {}): Rotation {
   return new Rotation(
-    { machine: site.operator, signal: new AbortController().signal, connect: connectTo(site) },
+    { machine: site.operator, signal: new AbortController().signal, connect: connectTo(site), ...ports },
     '/prod',
   )
 }
