@@ -256,7 +256,11 @@ test('an empty text that has become null is in doubt only if it had quotes', () 
 })
 
 test("a wrapper, such as Protobuf's StringValue, gets its converted text or bytes, and a bug in that is no error of the cell", () => {
-  const read = (type: Partial<FieldType>, convert: (value: unknown) => unknown, binary?: Map<number, Buffer>) => {
+  const read = (
+    type: Partial<FieldType>,
+    convert: ((value: unknown) => unknown) | undefined,
+    binary?: Map<number, Buffer>,
+  ) => {
     const column = { index: 0, name: 'a', type: { kind: 'text', parts: () => ({}), ...type }, scope: 0 } as Column
     const row = { cells: ['ff'], binary, line: 2, nextLine: 3 }
     return new CellReader({}, assert.fail).readerOf(column, { parse: verbatim, convert })(row)
@@ -264,5 +268,7 @@ test("a wrapper, such as Protobuf's StringValue, gets its converted text or byte
   const wrap = (value: unknown) => ({ value })
   assert.deepEqual(read({}, wrap), { value: 'ff' })
   assert.deepEqual(read({ isBytes: true }, wrap, new Map([[0, Buffer.of(0xff)]])), { value: Buffer.of(0xff) })
+  // A preview shows the cells without their wrappers.
+  assert.deepEqual(read({ isBytes: true }, undefined, new Map([[0, Buffer.of(0xff)]])), Buffer.of(0xff))
   assert.throws(() => read({}, () => assert.fail('Planted')), { name: 'AssertionError' })
 })

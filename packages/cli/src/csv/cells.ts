@@ -105,7 +105,7 @@ export class CellReader {
     const { index, type } = column
     const binary = row.binary?.get(index)
     if (binary !== undefined && type.isBytes !== true) throw new TextError(NOT_UTF8)
-    if (binary !== undefined) return type.parts === undefined ? binary : to.convert?.(binary)
+    if (binary !== undefined) return type.parts === undefined || to.convert === undefined ? binary : to.convert(binary)
     const cell = row.cells[index]!
     const isQuoted = row.quoted?.[index] === true
     if (type.kind !== 'text') {
