@@ -197,6 +197,14 @@ test('a line without an end is rejected at the limit', async () => {
   assert.match(await errorOf(`a,b\n${'x'.repeat(ROW_BYTES_MAX + 1)}`), /Line 2: the line is longer than 8/)
 })
 
+test('a quote that the header never closes is rejected at the limit, without reading the rest', async () => {
+  async function* chunks(): AsyncGenerator<Buffer> {
+    yield Buffer.from(`"${`${'x'.repeat(1023)}\n`.repeat(ROW_BYTES_MAX / 1024)}`)
+    assert.fail('The rest was read')
+  }
+  await assert.rejects(Array.fromAsync(csvRows(chunks(), { delimiter: ',' })), /a quote is not closed within 8/)
+})
+
 test('a cell may have the name of its column, unless that column has only figures', async () => {
   assert.equal((await valuesOf('key,value\nretries,3\nmode,fast\nsort_by,value\n')).length, 3)
   assert.match(await errorOf('key,value\nretries,3\nwait,5\nname,value\n'), /Line 4: the row is a header/)

@@ -42,6 +42,7 @@ test("a database's file has quotes unless its delimiter is a tab or it has one c
     ['"a"\t"b"\n', ESCAPES, ['"a"', '"b"']],
     ['"a"\t"b"\n', { ...ESCAPES, quotes: 'doubled' }, ['a', 'b']],
     ['"a"\t"b"\n', {}, ['a', 'b']],
+    ['"a""b",c\n', {}, ['a"b', 'c']],
     ['"a"\n', ESCAPES, ['"a"']],
     ['"a"\n', { ...ESCAPES, delimiter: ',' }, ['a']],
     ['a, b\n', ESCAPES, ['a', ' b']],

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '@ottla/base/time'
+import { SchemaRegistryError } from '@ottla/client/errors'
 import { NO_RULES, type TopicRules } from '../input/topic-rules.ts'
 import { fakeStreams } from '../testing/cli-fixture.ts'
 import { CsvInput, type CsvOptions } from './csv-input.ts'
 
 interface Given extends CsvOptions {
-  /** Avro types, or for a record its fields. */
+  /** Avro types, or JSON Schemas of objects. */
   readonly schemas?: { key?: unknown; value?: unknown }
   readonly encoder?: object
   readonly rules?: Partial<TopicRules>
@@ -27,7 +28,8 @@ async function open(versions: string | readonly string[], { schemas = {}, encode
   const output = { out: '', err: '' }
   let readings = 0
   async function* chunks() {
-    const text = typeof versions === 'string' ? versions : versions[readings++]!
+    const text = typeof versions === 'string' ? versions : versions[readings++]
+    if (text === undefined) throw new Error('Cannot read the file')
     for (const chunk of text.split('|')) yield Buffer.from(chunk)
   }
   const write = (text: unknown) => {
@@ -39,7 +41,8 @@ async function open(versions: string | readonly string[], { schemas = {}, encode
   }
   const streams = fakeStreams({ input: chunks, file: chunks, write, writeError })
   const parts = Object.entries(schemas).map(([part, type]) => {
-    const schema = async () => ({ type: 'AVRO', text: JSON.stringify(type), references: [] })
+    const format = Object(type).type === 'object' ? 'JSON' : 'AVRO'
+    const schema = async () => ({ type: format, text: JSON.stringify(type), references: [] })
     return [part, { schema, message: null, parse: JSON.parse, encode, isFound: false, ...encoder }] as const
   })
   const context = { streams, clock: systemClock, signal: new AbortController().signal }
@@ -47,7 +50,7 @@ async function open(versions: string | readonly string[], { schemas = {}, encode
   const input = await CsvInput.open(context as never, { file: '/f', ...options }, given as never)
   const records = async () => (await Array.fromAsync(await input.records({ ...NO_RULES, ...rules }))).flat()
   const texts = async () => (await records()).map(({ record }) => `${record.key} ${record.value}`)
-  return { input, output, records, texts }
+  return { input, output, records, texts, streams, context }
 }
 
 const load = async (...args: Parameters<typeof open>) => await (await open(...args)).texts()
@@ -82,6 +85,8 @@ test('--key is the key of the rows that have none', async () => {
   ])
   const encoder = { convert: (value: number) => value + 1 }
   assert.deepEqual(await load('id\n1', { key: '7', schemas: { key: 'int' }, encoder }), ['t-key 8 {"id":"1"}'])
+  for (const schemas of [{ value: ['null', 'int'] }, { key: 'int', value: ['null', 'int'] }])
+    assert.match((await load('n\n""', { key: '7', schemas }))[0]!, /7 null$/)
 })
 
 test('a key without a schema is the plain text of its field', async () => {
@@ -96,6 +101,8 @@ test('a key without a schema is the plain text of its field', async () => {
 test('a field may be named __proto__', async () => {
   const schemas = { value: record(JSON.parse('{"id":"int","__proto__":"string"}')) }
   assert.deepEqual(await load('id,__proto__\n1,x', { schemas }), ['null t-value {"id":1,"__proto__":"x"}'])
+  const alone = { value: record(JSON.parse('{"__proto__":"string"}')) }
+  assert.deepEqual(await load('__proto__\nx', { schemas: alone }), ['null t-value {"__proto__":"x"}'])
 })
 
 test('a field without a column gets a warning, unless its column was omitted on purpose', async () => {
@@ -213,4 +220,56 @@ test('--protobuf-json has bytes in base64, and a database writes a decimal point
   assert.match((await load('b\nQQ==', { schemas, protobufJson: true }))[0]!, /"data":\[65\]/)
   assert.match((await load('b\n41', { schemas, bytes: 'hex' }))[0]!, /"data":\[65\]/)
   assert.deepEqual(await load('n\n1.234', { numberFields: ['n'], backslashEscapes: true }), ['null {"n":1.234}'])
+})
+
+test("a field's own conversion gets its cell, and an empty cell leaves out an optional field", async () => {
+  const properties = { tags: { type: 'array', items: { type: 'integer' } }, n: { type: 'integer' } }
+  const encoder = {
+    convert: ({ tags }: { tags: number[] }) => ({ tags: tags.toReversed() }),
+    encode: (value: object) => Buffer.from(Object.entries(value).join(' ')),
+  }
+  const given = { schemas: { value: { type: 'object', properties } }, encoder }
+  const file = 'tags,n\n"[1,2]",\n"[3]",4'
+  assert.deepEqual(await load(file, given), ['null tags,2,1', 'null tags,3 n,4'])
+  const { input, output } = await open(file, given)
+  await input.preview()
+  assert.equal(output.out, '{"value":{"tags":[1,2]}}\n{"value":{"tags":[3],"n":4}}\n')
+})
+
+test('a blank row of another width is no record, even if quotes decide', async () => {
+  assert.deepEqual(await load('a,b\n,,\n,\n \n', { nulls: 'unquoted' }), ['null {"a":null,"b":null}'])
+})
+
+test('a failure that is no fault of a row blames none, and keeps its kind', async () => {
+  const encoder = { encode: () => Promise.reject(new SchemaRegistryError('Down', 'failing')) }
+  const { input, texts } = await open('id,note\n1,a', { schemas: { value: ORDER }, encoder })
+  await assert.rejects(texts(), { name: 'UnavailableError' })
+  assert.equal(input.invalid, null)
+  await assert.rejects(load('a,b\n1,2', { fields: ['a,a'] }), { name: 'UsageError' })
+})
+
+test('only a file with a failed row is read again for its quotes, and that reading can fail', async () => {
+  const given = { schemas: { value: record({ a: 'string', b: ['null', 'string'] }) }, nullMarker: ['NA'] }
+  await assert.rejects(load(['a,b\nx,"unclosed'], given), /Line 2: a quote is not closed/)
+  await assert.rejects(load(['a,b\n"NA",x\n'], { ...given, file: '-' }), /Line 2: "NA" in column "a" is no value/)
+  await assert.rejects(load(['a,b\n"NA",x\n'], given), /Cannot read the file/)
+})
+
+test('a preview fails if it cannot be written', async () => {
+  const { input, streams } = await open('a\n1')
+  Object.assign(streams, { write: () => Promise.reject(new Error('Closed')) })
+  await assert.rejects(input.preview(), /Closed/)
+})
+
+test('the check of a file shows its progress on a terminal', async () => {
+  let nowMs = 0
+  const { input, output, streams, context } = await open('a\n1\n|2\n')
+  Object.assign(streams, { errorIsTerminal: true })
+  context.clock = { ...systemClock, monotonicMs: () => 1000 * nowMs++ }
+  await input.records(NO_RULES)
+  assert.match(output.err, /Checking: 2 records, 18 B; [^\r]*\r.\[2K$/)
+})
+
+test('only the first bytes make a file an archive, wherever its chunks end', async () => {
+  assert.equal((await load('abc|PK\x03\x04\nx')).length, 1)
 })

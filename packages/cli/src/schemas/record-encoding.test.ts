@@ -42,3 +42,11 @@ test('bytes of the chosen Protobuf message are base64 with --protobuf-json, and 
   assert.equal(await hexOf('{"b":"YQ=="}', { csv: true, bytes: 'raw' }), '02020a0459513d3d')
   assert.equal(await hexOf('{"b":{"base64":"YQ=="}}', {}), '02020a0161')
 })
+
+test("a Struct in a CSV file is plain JSON, and in a line it may have the form of Ottla's client", async (t) => {
+  const schema = 'syntax = "proto3"; import "google/protobuf/struct.proto"; message A { google.protobuf.Struct s = 1; }'
+  const hexOf = async (options: Partial<EncodingOptions>) =>
+    await (await encoderOf(t, { schemaType: 'PROTOBUF', schema }, options))('{"s":{"fields":{}}}')
+  assert.equal(await hexOf({}), '000a00')
+  assert.match(await hexOf({ csv: true }), new RegExp(Buffer.from('fields').toString('hex')))
+})
