@@ -6,7 +6,14 @@ import { AUTHORIZED, BackupFixture, valuesOf } from '@ottla/backup/testing/backu
 import { MemoryDisk } from '@ottla/base/disk'
 import { systemClock } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
-import { createAcls, createTopics, listTopics } from '@ottla/client/admin'
+import {
+  alterGroupOffsets,
+  alterQuotas,
+  createAcls,
+  createTopics,
+  groupPositions,
+  listTopics,
+} from '@ottla/client/admin'
 import { Intercepts } from '@ottla/client/testing/intercepts.ts'
 import { aclOf } from '@ottla/client/testing/two-brokers.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -19,12 +26,14 @@ const ERASE = '\r\x1b[2K'
 interface Terminal {
   /** Whether a progress line is shown, and is due at each update. */
   readonly showsProgress?: boolean
+  /** Whether each write to standard output rejects. */
+  readonly isBroken?: boolean
   /** Is called after each output. `serve` is interrupted when it resolves. */
   readonly onOutput?: (text: string, interrupt: () => void) => unknown
 }
 
 /** Returns `ottla backup` for the fixture's directory. `screen` has both streams. */
-function commandsOn(fixture: BackupFixture, { showsProgress = false, onOutput }: Terminal = {}) {
+function commandsOn(fixture: BackupFixture, { showsProgress = false, isBroken = false, onOutput }: Terminal = {}) {
   return async (command: string, ...flags: string[]) => {
     const stop = new AbortController()
     const interrupt = () => stop.abort()
@@ -39,7 +48,11 @@ function commandsOn(fixture: BackupFixture, { showsProgress = false, onOutput }:
     }
     let nowMs = 0
     output.code = await runCommand(['backup', command, fixture.directory.path, ...flags], {
-      streams: fakeStreams({ write: writerOf('out'), writeError: writerOf('err'), errorIsTerminal: showsProgress }),
+      streams: fakeStreams({
+        write: isBroken ? () => Promise.reject(new Error('Broken')) : writerOf('out'),
+        writeError: writerOf('err'),
+        errorIsTerminal: showsProgress,
+      }),
       clock: { ...systemClock, monotonicMs: () => 1000 * nowMs++ },
       disk: new MemoryDisk(),
       signal: stop.signal,
@@ -75,10 +88,11 @@ test('create says what the backup has, and list shows it with its topics', async
   const ottla = commandsOn(fixture)
   const first = await ottla('create', '--exclude', 'orders')
   await createAcls(fixture.client, [aclOf('ann allow read topic logs')])
+  await alterQuotas(fixture.client, [{ entity: { user: 'ann' }, values: { producer_byte_rate: 50 } }])
   const second = await ottla('create')
   const [old, id] = fixture.directory.ids()
   assert.ok(first.screen.startsWith(`Created the backup ${old}: 1 topic, 0 groups; 70 B, of which 70 B is new\nNot in`))
-  assert.match(second.screen, /: 2 topics, 0 groups, 1 ACL; 210 B, of which 140 B is new\n/)
+  assert.match(second.screen, /: 2 topics, 0 groups, 1 ACL, 1 quota; 210 B, of which 140 B is new\n/)
   const listed = await ottla('list')
   assert.deepEqual([listed.code, listed.err], [0, ''])
   const row = new RegExp(`^BACKUP TIME TOPICS GROUPS SIZE STATE\n.*\n${id} [\\d-]{10}T[\\d:]{8}Z 2 0 210 B complete\n$`)
@@ -111,6 +125,16 @@ test('a damaged backup fails list and verify, which still show the others', asyn
   assert.match((await ottla('serve')).screen, new RegExp(`^ottla: The backup ${changed} is damaged:`))
 })
 
+test('output that cannot be written fails the command', async () => {
+  await using fixture = await withTopics()
+  const ottla = commandsOn(fixture, { isBroken: true })
+  const { backup } = await fixture.create()
+  for (const line of ['create', 'list', `list --backup ${backup.id}`, 'verify']) {
+    const [command, ...flags] = line.split(' ')
+    assert.partialDeepStrictEqual(await ottla(command!, ...flags), { code: 1, err: 'ottla: Broken\n' }, line)
+  }
+})
+
 test('verify passes over a backup that is removed meanwhile', async () => {
   await using fixture = await withTopics()
   for (let i = 0; i < 2; i++) await fixture.create()
@@ -134,14 +158,20 @@ test('a progress line is erased before a warning or a result, and an interrupt e
   assert.match(lastLinesOf(await ottla('create', '--full', '--keep', '1')), /\|Warning: Another command is reading /)
 })
 
-test('serve offers the chosen topics with their schemas, read-only and at the chosen port, until it is interrupted', async () => {
+test('serve offers the chosen topics with their schemas and groups, read-only and at the chosen port, until it is interrupted', async () => {
   await using fixture = await withTopics()
   await fixture.createTopic({ name: '_schemas', configs: { 'cleanup.policy': 'compact' } })
+  await alterGroupOffsets(fixture.client, 'billing', { offsets: [{ topic: 'orders', partition: 0, offset: 1 }] })
   await fixture.create()
   const bootstrap = `127.0.0.1:${await reservePort()}`
   const onOutput = async () => {
     await using client = await openClient({ bootstrap })
-    assert.deepEqual((await listTopics(client)).map(({ name }) => name).sort(), ['_schemas', 'orders'])
+    assert.deepEqual((await listTopics(client)).map(({ name }) => name).sort(), [
+      '__consumer_offsets',
+      '_schemas',
+      'orders',
+    ])
+    assert.partialDeepStrictEqual(await groupPositions(client, 'billing', {}), [{ topic: 'orders', offset: 1 }])
     assert.deepEqual(await valuesOf(client, 'orders'), ['b', 'c'])
     assert.notEqual((await createTopics(client, [{ name: 'new' }]))[0]!.error, null)
     assert.partialDeepStrictEqual(await (await fetch(`http://${bootstrap}/api/v1/cluster`)).json(), { readOnly: true })

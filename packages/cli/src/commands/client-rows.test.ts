@@ -37,6 +37,15 @@ const CASES: [entries: Fields[], rows: string][] = [
     'ann app ::1 - reads, throttled t - 0 s ago',
   ],
   [[{ throttledRequests: 1, throttleAgeMs: 35_000, lastThrottleMs: 5000 }], 'ann app ::1 - reads t - 0 s ago'],
+  [[{}, { kind: 'group', groupId: 'g' }], 'ann app ::1 - reads, group g t - 0 s ago'],
+  [[{ kind: 'share-read' }, { kind: 'group', groupId: 'g' }], 'ann app ::1 - reads, share group g t - 0 s ago'],
+  [['t', 'u', 'v', 'w'].map((topic) => ({ topic })), 'ann app ::1 - reads t,u,v (and 1 more) - 0 s ago'],
+  [[{ ...WRITE, isIdempotent: true }], 'ann app ::1 - writes, acks=all, idempotent t - 0 s ago'],
+  [[{ kind: 'error', lastErrorCode: 10 }], 'ann app ::1 - gets MESSAGE_TOO_LARGE t - 0 s ago'],
+  [
+    [{ ...WRITE, acks: 0 }],
+    "ann app ::1 - writes, acks=0 (!) t - 0 s ago\n(!) These writes can be lost when the broker's machine fails. Set acks=all.",
+  ],
   [[{ idleCloseAgeMs: 5000 }], 'ann app ::1 - reads t - 0 s ago\nann app ::1 - disconnected when idle - - 5 s ago'],
   [
     [
@@ -78,6 +87,10 @@ test(
     assert.match(text, /ago\nottla client list --topic t shows 2 more.\nThis list/)
     answer(cluster, clients.slice(2))
     assert.match(await preview(), /ago\nThis list/)
+    answer(cluster, [{ lastAgeMs: 5000 }])
+    assert.match(await preview(), /:\nUSER CLIENT ADDRESS LIBRARY DOES RATE LAST SEEN\nann app ::1 - reads - 5 s ago\n/)
+    answer(cluster, [{ kind: 'error', lastErrorCode: 10 }])
+    assert.match(await preview(), /No producer or consumer of "t" was seen\.\nThis list/)
     cluster.faults.clear()
     cluster.faults.reject(DescribeClients, (_, address) => address === SECOND)
     assert.match(await preview(), /No producer or consumer of "t" was seen by the brokers that answered.\n/)
@@ -122,5 +135,33 @@ test(
       ])
     assert.equal((await rowsOf(entries.slice(1))).length, 10)
     assert.equal((await rowsOf(entries.map((one, i) => (i === 0 ? { ...one, topic: 'u' } : one)))).length, 11)
+  }),
+)
+
+test(
+  'a list that cannot be written fails the command',
+  onTwoBrokers(async (cluster) => {
+    for (const line of ['client list', 'client list --json'])
+      await commandLine({ ...cluster, isOutputBroken: true })(line, { code: 1 })
+  }),
+)
+
+test(
+  'the brokers are asked only for the chosen topic, and an interrupt ends the wait for them',
+  onTwoBrokers(async (cluster) => {
+    const { client, faults, time } = cluster
+    await createTopics(client, [{ name: 't', assignments: [[1]] }])
+    for (const line of ['client list --topic t', 'topic delete t --dry-run']) {
+      const stop = new AbortController()
+      const asked = new Set<string | null | undefined>()
+      faults.on(DescribeClients, async ({ topic }, send) => {
+        asked.add(topic)
+        stop.abort()
+        await time.sleep(1000)
+        return await send()
+      })
+      const text = await commandLine({ ...cluster, signal: stop.signal })(line, { code: 130 })
+      assert.deepEqual([[...asked], /Could not check|This list/.test(text)], [['t'], false], line)
+    }
   }),
 )

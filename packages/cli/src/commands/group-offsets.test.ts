@@ -11,6 +11,7 @@ test(
     await fixture.fill('a', 'b')
     for (const group of ['g', 'h', 'i']) await fixture.commit(group, 'a0=1 a1=2 b0=3 b1=4')
     await fixture.join('h', 'b')
+    await commandLine({ ...fixture, isOutputBroken: true })('group export-offsets g', { code: 1 })
     const steps: [line: string, code: number, output: RegExp, group: string, left: string][] = [
       [
         'delete-offsets g --topic a --dry-run',

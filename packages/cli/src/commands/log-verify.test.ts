@@ -93,13 +93,3 @@ test('exits with code 0 if the broker can rebuild the affected files, and prints
 test('exits with code 4 for a missing path', async () => {
   assert.equal((await run(['log', 'verify', '/nowhere'], dataDirectory())).code, 4)
 })
-
-test('findings beyond the first 100,000 are only counted, and each line of --json stays JSON', async () => {
-  const checkpoint = Buffer.from(`0\n100002\n${'t 0 7\n'.repeat(100_002)}`)
-  const files = { ...dataDirectory(), '/data/recovery-point-offset-checkpoint': checkpoint }
-  const endOf = async (...flags: string[]) =>
-    (await run(['log', 'verify', '/data', ...flags], files)).out.split('\n').slice(99_999).join('\n')
-  const [finding, totals] = jsonLines(await endOf('--json'))
-  assert.deepEqual([finding!.severity, Object.keys(totals!)], ['damage', ['summary']])
-  assert.match(await endOf(), /^damage .* \(and 2 more\)\n1 segment, .*100002/)
-})

@@ -44,7 +44,10 @@ function withTopic(scenario: (cluster: TwoBrokers, stored: () => Promise<unknown
     await scenario(cluster, async () => (await rowsOf(cluster.client, 't')).map(({ value }) => value))
   })
   return (t: Parameters<typeof body>[0]) => {
-    t.mock.method(RegistryConnection.prototype, 'requestObject', async () => ({ id: 1, schema: '"string"' }))
+    t.mock.method(RegistryConnection.prototype, 'requestObject', async ({ path }: { path: string }) => ({
+      id: path.includes('other') ? 2 : 1,
+      schema: '"string"',
+    }))
     return body(t)
   }
 }
@@ -65,12 +68,12 @@ test(
 test(
   "the topic's schema encodes each line but the blank ones, and the key only if there is one",
   withTopic(async (cluster) => {
-    const encoded = (text: string): string => `\0\0\0\0\x01\x02${text}`
+    const encoded = (text: string, id = '\x01'): string => `\0\0\0\0${id}\x02${text}`
     const cases: [input: string, options: string, key: string, value: string][] = [
       [' \t\n\n "a"\n', '--quiet', 'null', encoded('a')],
       ['"k":"a"\n', '--key-separator :', encoded('k'), encoded('a')],
       ['k:"a"\n', '--key-separator : --key-schema none', 'k', encoded('a')],
-      ['"k":"a"\n', '--key-separator : --schema other', encoded('k'), encoded('a')],
+      ['"k":"a"\n', '--key-separator : --schema other', encoded('k'), encoded('a', '\x02')],
     ]
     for (const [input, options] of cases) assert.equal(await load(contextOf(cluster, input), options), '')
     assert.deepEqual(
@@ -123,6 +126,7 @@ test(
     assert.deepEqual([await listsAfter(file!), await stored()], [[], ['a', 'b']])
     const files = await listsAfter(`${later},5000`)
     assert.match(files.join(' '), /^@t-\d+-1\.lines @t-\d+-2\.lines$/)
+    assert.ok(cluster.time.wallMs() - Number(files[0]!.split('-')[1]) < 60_000, 'The name has the time of day')
     context.disk.failNext({ operation: 'write', code: 'ENOSPC' })
     assert.equal((await listsAfter(`${later},5000`))[0], `1,${later},5000`)
   }),

@@ -6,6 +6,7 @@ import { openClient } from '@ottla/client'
 import { FIRST, onTwoBrokers, SECOND, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
+import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { fakeStreams } from '../testing/cli-fixture.ts'
 import { type SettingsOptions, settings } from './user-settings.ts'
 
@@ -21,11 +22,14 @@ interface Given extends Partial<SettingsOptions> {
   /** Kafka's numbers of the user's mechanisms. */
   readonly stored?: readonly number[]
   readonly enabled?: string | null
+  /** Replaces parts of the command's context. */
+  readonly context?: object
 }
 
 async function print({ client, faults }: TwoBrokers, given: Given = {}) {
-  const { name = 'shop', own = SASL, files = {}, stored = [1, 2], enabled = null, ...options } = given
-  faults.on(DescribeUserScramCredentials, async () => {
+  const { name = 'shop', own = SASL, files = {}, stored = [1, 2], enabled = null, context: changed, ...options } = given
+  faults.on(DescribeUserScramCredentials, async (_, send) => {
+    await send()
     const credentialInfos = stored.map((mechanism) => ({ mechanism, iterations: 4096 }))
     return { errorCode: 0, results: [{ user: name, errorCode: 0, errorMessage: null, credentialInfos }] }
   })
@@ -48,7 +52,7 @@ async function print({ client, faults }: TwoBrokers, given: Given = {}) {
   })
   const open = () => openClient({ bootstrap: FIRST, ports: client.ports })
   const context = { streams, disk, signal: new AbortController().signal, clientSettings: own, openClient: open }
-  await settings(context as never, name, { for: 'ottla', bootstrap: FIRST, ...options })
+  await settings({ ...context, ...changed } as never, name, { for: 'ottla', bootstrap: FIRST, ...options })
   return output
 }
 
@@ -109,5 +113,18 @@ test(
       undefined,
       'If the listener requires a client certificate, add one.\n',
     ])
+  }),
+)
+
+test(
+  'the command fails if it is interrupted, or cannot write the settings',
+  onTwoBrokers(async (cluster) => {
+    const signal = AbortSignal.abort(new Error('Interrupted'))
+    await assert.rejects(print(cluster, { stored: [], context: { signal } }), /Interrupted/)
+    const late = new AbortController()
+    cluster.faults.before(DescribeCluster, async () => late.abort(new Error('Interrupted')))
+    await assert.rejects(print(cluster, { context: { signal: late.signal } }), /Interrupted/)
+    const streams = fakeStreams({ write: () => Promise.reject(new Error('Broken')) })
+    await assert.rejects(print(cluster, { context: { streams } }), /Broken/)
   }),
 )

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { systemClock } from '@ottla/base/time'
+import { IdentityProvider, PROVIDER_CLIENT } from '../../../../tests/support/identity-provider.ts'
 import { run } from '../testing/cli-fixture.ts'
+import { registryToken, tokenSettings } from './identity-provider.ts'
 
 const URL_SETTING = 'sasl.oauthbearer.token.endpoint.url'
 for (const [lines, code, expected] of [
@@ -23,3 +26,26 @@ for (const [lines, code, expected] of [
     assert.doesNotMatch(result.err, /hush/)
   })
 }
+
+test("the tokens for the brokers and for the registry are renewed by the command's clock", async (t) => {
+  await using provider = await IdentityProvider.start()
+  const issued = t.mock.method(provider, 'token')
+  let aheadMs = 0
+  const clock = { wallMs: () => systemClock.wallMs() + aheadMs, monotonicMs: () => aheadMs }
+  const values = new Map([
+    [URL_SETTING, provider.urlOf('token')],
+    ['sasl.oauthbearer.client.credentials.client.id', PROVIDER_CLIENT.id],
+    ['sasl.oauthbearer.client.credentials.client.secret', PROVIDER_CLIENT.secret],
+    ['bearer.auth.issuer.endpoint.url', provider.urlOf('token')],
+    ['bearer.auth.client.id', PROVIDER_CLIENT.id],
+    ['bearer.auth.client.secret', PROVIDER_CLIENT.secret],
+  ])
+  const sources = { values, clock, readFile: () => assert.fail(), tls: undefined }
+  const tokens = [(await tokenSettings(null, sources)).token, registryToken(sources)]
+  const counts: number[] = []
+  for (aheadMs of [0, 0, 2000 * provider.tokenSeconds]) {
+    for (const token of tokens) await token()
+    counts.push(issued.mock.callCount())
+  }
+  assert.deepEqual(counts, [2, 2, 4])
+})

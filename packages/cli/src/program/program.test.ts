@@ -41,6 +41,8 @@ test('options reach their command, with their defaults and units', async () => {
     ['cluster restart --allow-degraded', { allowDegraded: true }],
     ['produce t --null-marker a --null-marker b', { nullMarker: ['a', 'b'] }],
     ['backup create d --topic a --topic b --exclude c --full', { topic: ['a', 'b'], exclude: ['c'], full: true }],
+    ['backup verify d --backup b', { backup: 'b' }],
+    ['backup list d --backup b --json', { backup: 'b', json: true }],
     ['backup serve d --backup b --port 65535', { backup: 'b', port: 65_535 }],
     ['setup create d --hosts a,b,c --racks x,y,z --set a=1 --set b=2', { racks: 'x,y,z', set: ['a=1', 'b=2'] }],
     ['setup create d --add-hosts e --racks x', { addHosts: 'e' }],

@@ -77,6 +77,8 @@ interface InMemory {
   /** Aborted when the reader of the output leaves. */
   readonly outputClosed?: AbortSignal
   readonly errorIsTerminal?: boolean
+  /** Whether each write to standard output rejects. */
+  readonly isOutputBroken?: boolean
 }
 
 /** Runs a command against the broker named `own` on an in-memory network. `text` contains both output streams. */
@@ -106,6 +108,7 @@ async function startInMemory(
     outputClosed = new AbortController().signal,
     showsCluster = false,
     errorIsTerminal = false,
+    isOutputBroken = false,
     signal = new AbortController().signal,
   }: InMemory,
   args: readonly string[],
@@ -119,7 +122,7 @@ async function startInMemory(
   const ports = { network: network.join('operator'), clock: time, timers: time, random: seededRandom(1) }
   const context = {
     streams: fakeStreams({
-      write,
+      write: isOutputBroken ? () => Promise.reject(new Error('Broken')) : write,
       writeError: write,
       outputClosed,
       errorIsTerminal,
