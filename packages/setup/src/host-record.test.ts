@@ -200,3 +200,12 @@ test("on a host of 1.1.0, the CAs of the file and of the cluster count as instal
     [[ROOT.chain + ofCluster], [ofCluster], []],
   )
 })
+
+test('a host of 1.1.0 takes a change of its own addresses, and keeps a hand edit of an installed setting', async () => {
+  const site = asOfFirstRelease(await siteWith(['kafka2']))
+  const { files } = site.host('kafka2')
+  files.set(BROKER_SETTINGS, files.get(BROKER_SETTINGS)!.replace('min.insync.replicas=2', 'min.insync.replicas=3'))
+  await site.prod.update({ outside: NAMES.map((name) => [name, `${name}.example`] as const) })
+  await site.install('kafka2')
+  assert.match(files.get(BROKER_SETTINGS)!, /OUTSIDE:..kafka2.example:9094$.*^min.insync.replicas=3$/ms)
+})

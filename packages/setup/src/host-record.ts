@@ -94,9 +94,9 @@ export async function beginRecord(
   target: Target,
   changes: readonly (SystemFile & { readonly action: string })[],
 ): Promise<() => void> {
-  const { machine, root, file, job } = target
+  const { machine, root, file } = target
   const restarts = { ...readRecord(machine, root)?.restarts }
-  for (const { action, restarts: service } of job === 'stage' && root !== '/' ? [] : changes) {
+  for (const { action, restarts: service } of root === '/' ? changes : []) {
     if (action !== 'update' || service === undefined) continue
     const invocation = await invocationOf(machine, service)
     if (invocation !== null) restarts[service] = invocation
