@@ -124,3 +124,13 @@ test('a file that the operator has removed stays missing, unless the files are o
   await site.install('kafka2', { job: 'stage' })
   assert.equal(files.has('/etc/ottla/users.scram'), true)
 })
+
+test("the replacement of a member writes only etcd's settings again", async () => {
+  const site = await siteWith(NAMES)
+  site.host('kafka2').services.etcd.isRunning = false
+  const { changes } = await planInstallation(site.targetOf('kafka2', REPLACE))
+  assert.deepEqual(
+    changes.flatMap(({ action, path }) => (action === 'keep' ? [] : [`${action} ${path}`])),
+    [`write ${ETCD_SETTINGS}`],
+  )
+})
