@@ -120,7 +120,7 @@ function portsOf({ time, network }: SimulatedBackups) {
 }
 
 test(
-  'a served segment may be the start of another file, which is neither opened for writing nor fsynced',
+  'a served log may be the middle of another file, which is neither opened for writing nor fsynced',
   withBackups(async (site) => {
     const { directory, disk, signal } = site
     await site.fill('a')
@@ -128,7 +128,9 @@ test(
     await site.append('a', [5000])
     const { backup } = await site.create({ full: true })
     const segment = { ...first.segments[0]!, path: directory.fileOf(backup.id, 'a-1', { baseOffset: 0 }) }
-    const topics = [{ ...backup.topics[0]!, name: 'cut', partitions: [{ ...first, segments: [segment] }] }]
+    const topics = [
+      { ...backup.topics[0]!, name: 'cut', partitions: [{ ...first, startOffset: 1, segments: [segment] }] },
+    ]
     const open = disk.open.bind(disk)
     const misuses: string[] = []
     disk.open = (path, options) => {
@@ -147,7 +149,7 @@ test(
     const { bootstrap } = stack.use(await Broker.start(served.brokerOptions({ listeners: 'PLAINTEXT://served:9092' })))
     const client = stack.use(await openClient({ bootstrap, ports: site.client.ports }))
     const [end] = await listOffsets(client, [{ topic: 'cut', partition: 0, at: 'end' }])
-    assert.deepEqual([await valuesOf(client, 'cut'), end!.offset], [['x', 'x', 'x', 'x'], 4])
+    assert.deepEqual([await valuesOf(client, 'cut'), end!.offset], [['x', 'x', 'x'], 4])
     await stack.disposeAsync()
     assert.deepEqual([misuses, disk.list(os.tmpdir())], [[], []])
   }),

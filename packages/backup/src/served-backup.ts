@@ -178,7 +178,7 @@ async function prepareLook(client: Client, backup: ServedContent, { signal }: Se
   const names = new Set(backup.topics.map(({ name }) => name))
   for (const { groupId, isShare: share, offsets: all } of backup.groups) {
     const offsets = all.filter(({ topic }) => names.has(topic))
-    if (offsets.length > 0) check(await alterGroupOffsets(client, groupId, { offsets, share, ...bounds }))
+    check(await alterGroupOffsets(client, groupId, { offsets, share, ...bounds }))
   }
 }
 
