@@ -215,13 +215,18 @@ test(
 )
 
 test(
-  'the deletion of the only topic that is being copied delays the run only briefly',
+  'the deletion of the last or the only topic that is being copied delays the run only briefly',
   withBackups(async (site) => {
-    await site.fill('a')
-    beforeCopy(site, () => deleteTopics(site.client, ['a']))
-    const startMs = site.time.monotonicMs()
-    assert.deepEqual((await site.create()).backup.topics, [])
-    assert.ok(site.time.monotonicMs() - startMs < 10_000)
+    await site.fill('a', 'b')
+    for (const [deleted, ends] of [
+      ['a', 'b-0=4 b-1=4'],
+      ['b', ''],
+    ] as const) {
+      beforeCopy(site, () => deleteTopics(site.client, [deleted]))
+      const startMs = site.time.monotonicMs()
+      assert.equal(endsOf((await site.create()).backup), ends)
+      assert.ok(site.time.monotonicMs() - startMs < 10_000)
+    }
   }),
 )
 

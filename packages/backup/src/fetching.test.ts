@@ -5,8 +5,11 @@ import { Producer } from '@ottla/client/producer'
 import { setError } from '@ottla/client/testing/intercepts.ts'
 import { FIRST } from '@ottla/client/testing/two-brokers.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { createBackup } from './create.ts'
 import { bytesOf, damageOf } from './manifest.ts'
+import { MemoryBucket, segmentsOf } from './testing/memory-buckets.ts'
 import { endsOf, type SimulatedBackups, withBackups } from './testing/simulated-backups.ts'
+import { batchAt } from './testing/written-backups.ts'
 
 /** Each partition gets one batch for each size. */
 async function fillWith({ client }: SimulatedBackups, { partitions = 1, sizes = [1] }): Promise<void> {
@@ -81,9 +84,10 @@ test(
     await createTopics(site.client, [{ name: 'empty' }])
     await site.fill('a')
     let isFirst = true
-    site.faults.on(Fetch, async ({ topics }, send) => {
+    site.faults.on(Fetch, async ({ maxWaitMs }, send) => {
       const response = await send()
-      if (isFirst && topics[0]!.partitions[0]!.fetchOffset === 0) {
+      // The check of permissions fetches too, but does not wait.
+      if (isFirst && maxWaitMs > 0) {
         isFirst = false
         await site.time.sleep(1000)
         Object.assign(response.responses[0]!.partitions[0]!, { errorCode: 1, records: null })
@@ -158,5 +162,35 @@ test(
       return response
     })
     assert.equal(endsOf((await site.create()).backup), 'a-0=4 a-1=0')
+  }),
+)
+
+test(
+  'a log that must be copied again is complete, even if the last other partition has just failed',
+  withBackups(async (site) => {
+    await createTopics(site.client, [{ name: 'a', assignments: [[1], [1]] }])
+    await site.append('a', [1000])
+    await site.create()
+    site.faults.on(Fetch, async (_, send) => {
+      const response = await send()
+      for (const row of response.responses[0]?.partitions ?? []) {
+        if (row.partitionIndex === 1) setError(row, 'UNSUPPORTED_COMPRESSION_TYPE')
+        else if (row.records?.length) Object.assign(row, { records: batchAt(0) })
+      }
+      return response
+    })
+    const { backup } = await site.create()
+    assert.deepEqual([endsOf(backup), damageOf(backup).length], ['a-0=1 a-1=1', 1])
+  }),
+)
+
+test(
+  "empty partitions take no share of the memory for a bucket's segments",
+  withBackups(async (site) => {
+    const { client, signal } = site
+    await fillWith(site, { sizes: Array(3).fill(600_000) })
+    await createTopics(client, [{ name: 'empty', partitions: 63 }])
+    const { backup } = await createBackup(client, new MemoryBucket().open(), { signal, onWarning: assert.fail })
+    assert.equal(segmentsOf(backup).length, 1)
   }),
 )
