@@ -4,7 +4,7 @@ import { HOST_PORT_STEP, isEveryAddress, isSecret } from '@ottla/config'
 import { AGREED_SETTINGS, checkSettingsOf, comparable, isFixed, OF_ONE_HOST } from './broker-settings.ts'
 import { type Cluster, type Host, isHostName, PORTS } from './host-file.ts'
 import { SetupError } from './setup-error.ts'
-import { BROKER_JAAS, credentialsIn, ownSettings, serverProperties, settingsIn } from './system-files.ts'
+import { BROKER_JAAS, ownSettings, saslUserIn, serverProperties, settingsIn } from './system-files.ts'
 
 type Pairs = readonly (readonly [name: string, value: string])[]
 
@@ -140,7 +140,7 @@ export function withImport(
       note?.(`${name} was not imported, because that is an earlier value of this directory${advice}`)
       continue
     }
-    const credentials = name === BROKER_JAAS ? credentialsIn(value) : null
+    const credentials = name === BROKER_JAAS ? saslUserIn(value) : null
     if (credentials !== null) {
       const passwords = { ...cluster.passwords, broker: storable(credentials.password) }
       cluster = { ...cluster, brokerUser: storable(credentials.username), passwords }
@@ -163,7 +163,7 @@ export function withImport(
 }
 
 function meaningOf(name: string, value: string): string {
-  const credentials = name === BROKER_JAAS ? credentialsIn(value) : null
+  const credentials = name === BROKER_JAAS ? saslUserIn(value) : null
   return credentials === null ? comparable(name, value) : JSON.stringify(credentials)
 }
 

@@ -8,8 +8,8 @@ import { RESPONSE_MS_MAX } from './etcd-members.ts'
 import { brokerSettingsIn, type FileChange } from './file-changes.ts'
 import { DATA, othersOf } from './host-checks.ts'
 import { PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
-import type { AskBroker, BrokerView, ScramCredentials, Target } from './machine.ts'
-import { BROKER_JAAS, credentialsIn, serverProperties, settingsIn } from './system-files.ts'
+import type { AskBroker, BrokerView, SaslUser, Target } from './machine.ts'
+import { BROKER_JAAS, saslUserIn, serverProperties, settingsIn } from './system-files.ts'
 
 /** By the name of the host. */
 type Answers = ReadonlyMap<string, Awaited<ReturnType<AskBroker>>>
@@ -30,7 +30,7 @@ export function brokerTls({ machine, file }: Target): ClientTls {
 
 /** Authenticates to the other hosts as this host's broker will. Asks nobody if its credentials have been removed. */
 export async function askOthers(target: Target, changes: readonly FileChange[]): Promise<Answers> {
-  const credentials = credentialsIn(settingsIn(brokerSettingsIn(changes).text).get(BROKER_JAAS))
+  const credentials = saslUserIn(settingsIn(brokerSettingsIn(changes).text).get(BROKER_JAAS))
   return credentials === null ? new Map() : await ask(target, { login: credentials, hosts: othersOf(target.file) })
 }
 
@@ -60,7 +60,7 @@ export async function checkCluster(
 
 async function ask(
   target: Target,
-  { hosts, ...how }: { hosts: readonly string[]; login: ScramCredentials; withSettings?: boolean },
+  { hosts, ...how }: { hosts: readonly string[]; login: SaslUser; withSettings?: boolean },
 ): Promise<Answers> {
   const { askBroker, machine, signal } = target
   const tls = brokerTls(target)

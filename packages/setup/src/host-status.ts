@@ -9,7 +9,7 @@ import { PORTS } from './host-file.ts'
 import { pendingRestarts } from './host-record.ts'
 import type { Target } from './machine.ts'
 import { type ServiceName, serviceOf } from './services.ts'
-import { BROKER_JAAS, BROKER_SETTINGS, credentialsIn, isEtcdMember, peerUrlOf, settingsIn } from './system-files.ts'
+import { BROKER_JAAS, BROKER_SETTINGS, isEtcdMember, peerUrlOf, saslUserIn, settingsIn } from './system-files.ts'
 
 export interface HostReport {
   readonly states: readonly (readonly [service: string, state: string])[]
@@ -140,18 +140,12 @@ export class HostStatus {
   /** Returns the first broker of this host that does not run, or of another host that this one cannot use. */
   async #brokersProblem(): Promise<string | null> {
     const { askBroker, file } = this.#target
-    const credentials = credentialsIn(this.#settings().get(BROKER_JAAS))
+    const credentials = saslUserIn(this.#settings().get(BROKER_JAAS))
     if (credentials === null) return null
-    const tls = brokerTls(this.#target)
+    const how = { login: credentials, tls: brokerTls(this.#target) }
     // Behind NAT, a host may not reach itself by its name.
-    const local = await askBroker(`127.0.0.1:${PORTS.clients}`, {
-      login: credentials,
-      tls: { ...tls, checksHostName: false },
-    })
-    const own =
-      local.type === 'unreachable'
-        ? await askBroker(`${file.host.name}:${PORTS.clients}`, { login: credentials, tls })
-        : local
+    const local = await askBroker(`127.0.0.1:${PORTS.clients}`, { ...how, tls: { ...how.tls, checksHostName: false } })
+    const own = local.type === 'unreachable' ? await askBroker(`${file.host.name}:${PORTS.clients}`, how) : local
     if (own.type !== 'answered') return `cannot authenticate to this host's broker: ${own.reason}`
     const isOwn = ({ nodeId }: { nodeId: number }) => nodeId % HOST_ID_STEP === file.host.nodeId
     this.#ownIds = [...new Set([file.host.nodeId, ...own.brokers.filter(isOwn).map(({ nodeId }) => nodeId)])]
@@ -161,7 +155,7 @@ export class HostStatus {
       (broker) => !isOwn(broker) && !broker.isFenced && !this.#reached.has(broker.nodeId),
     )
     const asking = unknown.map(async ({ nodeId, host, port }) => {
-      const answer = await askBroker(`${host}:${port}`, { login: credentials, tls })
+      const answer = await askBroker(`${host}:${port}`, how)
       if (answer.type === 'answered') this.#reached.add(nodeId)
       else if (answer.type === 'rejected') return `broker ${nodeId} on ${host} rejects this host: ${answer.reason}`
       else return `broker ${nodeId} runs on ${host}, but ${unreachableText(port, answer.reason)}`

@@ -55,16 +55,12 @@ export interface Target {
   readonly askBroker: AskBroker
 }
 
-export type ScramCredentials = {
-  readonly mechanism: 'SCRAM-SHA-256'
-  readonly username: string
-  readonly password: string
-}
+export type SaslUser = { readonly mechanism: 'SCRAM-SHA-256'; readonly username: string; readonly password: string }
 
 /** Authenticates to the broker at this address, and asks no other. It rejects only if the command is interrupted. */
 export type AskBroker = (
   address: string,
-  how: { readonly login: ScramCredentials; readonly tls: ClientTls; readonly withSettings?: boolean },
+  how: { readonly login: SaslUser; readonly tls: ClientTls; readonly withSettings?: boolean },
 ) => Promise<BrokerView | { readonly type: 'rejected' | 'unreachable'; readonly reason: string }>
 
 export interface BrokerView {

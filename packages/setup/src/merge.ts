@@ -1,6 +1,6 @@
 /** Merges the changes of the operator's directory into a file that may have hand edits, part by part. It is pure. */
 import { parseProperties } from '@ottla/base'
-import { BOOTSTRAP_VARIABLE, BROKER_JAAS, credentialsIn, type SystemFile } from './system-files.ts'
+import { BOOTSTRAP_VARIABLE, BROKER_JAAS, type SystemFile, saslUserIn } from './system-files.ts'
 
 /** A file is the concatenation of the texts of its parts. A comment has no key. */
 export interface Part {
@@ -64,7 +64,7 @@ const PARTS = {
     read(text: string) {
       const [entry] = BOOTSTRAP_VARIABLE.test(text) ? [] : parseProperties(text)
       if (entry === undefined) return COMMENT
-      const credentials = entry.key === BROKER_JAAS ? credentialsIn(entry.value) : null
+      const credentials = entry.key === BROKER_JAAS ? saslUserIn(entry.value) : null
       return { key: entry.key, value: credentials === null ? entry.value.trim() : JSON.stringify(credentials) }
     },
   },

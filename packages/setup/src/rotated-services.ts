@@ -12,14 +12,7 @@ import { othersOf } from './host-checks.ts'
 import { type Certificates, PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
 import type { Target } from './machine.ts'
 import { invocationOf, type ServiceName, systemctl } from './services.ts'
-import {
-  BROKER_JAAS,
-  BROKER_SETTINGS,
-  credentialsIn,
-  ETCD_DIRECTORY,
-  isEtcdMember,
-  settingsIn,
-} from './system-files.ts'
+import { BROKER_JAAS, BROKER_SETTINGS, ETCD_DIRECTORY, isEtcdMember, saslUserIn, settingsIn } from './system-files.ts'
 
 const RESTART_MS_MAX = 60_000
 const POLL_MS = 500
@@ -92,12 +85,10 @@ export async function restartEtcd({ machine, file, signal, print }: Target): Pro
 async function isLockedOut(target: Target, changes: readonly FileChange[]): Promise<boolean> {
   const { machine, file, askBroker } = target
   if (!brokerSettingsIn(changes).changed?.includes(BROKER_JAAS)) return false
-  const credentials = credentialsIn(settingsIn(machine.read(BROKER_SETTINGS)!).get(BROKER_JAAS))
+  const credentials = saslUserIn(settingsIn(machine.read(BROKER_SETTINGS)!).get(BROKER_JAAS))
   if (credentials === null || (await invocationOf(machine, 'ottla')) === null) return false
-  const tls = brokerTls(target)
-  const answers = await Promise.all(
-    othersOf(file).map((name) => askBroker(`${name}:${PORTS.clients}`, { login: credentials, tls })),
-  )
+  const how = { login: credentials, tls: brokerTls(target) }
+  const answers = await Promise.all(othersOf(file).map((name) => askBroker(`${name}:${PORTS.clients}`, how)))
   return answers.some(({ type }) => type === 'rejected') && !answers.some(({ type }) => type === 'answered')
 }
 

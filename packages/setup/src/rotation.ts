@@ -11,7 +11,7 @@ import { newAuthority } from './certificate-authority.ts'
 import { allOf, tlsOf } from './certificates.ts'
 import { bootstrapOf, type Cluster, fileText, type HostFile, having, isText, parsed } from './host-file.ts'
 import { isOfCluster } from './host-record.ts'
-import type { Machine, ScramCredentials } from './machine.ts'
+import type { Machine, SaslUser } from './machine.ts'
 import { newPasswords, random } from './new-cluster.ts'
 import { ADMIN_SETTINGS, authorityNameOf, type Contents, OperatorDirectory } from './operator-directory.ts'
 import { type BrokerState, type CaChange, type Obstacle, obstaclesOf, without } from './rotation-rules.ts'
@@ -32,10 +32,7 @@ export interface RotationPorts {
   readonly machine: Machine
   readonly signal: AbortSignal
   /** Resolves with null if the brokers reject the credentials, and rejects if none answers. */
-  connect(
-    bootstrap: string,
-    how: { readonly login: ScramCredentials; readonly tls: ClientTls },
-  ): Promise<ClusterAdmin | null>
+  connect(bootstrap: string, how: { readonly login: SaslUser; readonly tls: ClientTls }): Promise<ClusterAdmin | null>
 }
 
 export interface StepOptions {

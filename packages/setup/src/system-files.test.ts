@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Cluster, type HostFile, PLAIN_HOST } from './host-file.ts'
-import { credentialsIn, systemFiles, withBootstrap } from './system-files.ts'
+import { saslUserIn, systemFiles, withBootstrap } from './system-files.ts'
 
 function filesOf(cluster: Partial<Cluster>, more: Partial<HostFile> = {}) {
   const host = { ...PLAIN_HOST, name: 'a', nodeId: 4, rack: null }
@@ -132,7 +132,7 @@ test('a password with other characters than letters and digits is quoted', () =>
 
 test('credentials need both a user and a password', () => {
   const both = { mechanism: 'SCRAM-SHA-256', username: 'a', password: 'b' }
-  assert.deepEqual(credentialsIn('M required password="b" username="a";'), both)
+  assert.deepEqual(saslUserIn('M required password="b" username="a";'), both)
   for (const value of [undefined, 'no entry', 'M required username="a";', 'M required password="b";'])
-    assert.equal(credentialsIn(value), null)
+    assert.equal(saslUserIn(value), null)
 })

@@ -1,7 +1,7 @@
 /** The files that a host gets. docs/operate/manual-setup.md explains them, and a test compares the two. */
 import { parseJaas, parseProperties, propertiesText } from '@ottla/base'
 import { type Certificates, DATABASE_FILES, type HostFile, PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
-import type { ScramCredentials } from './machine.ts'
+import type { SaslUser } from './machine.ts'
 import type { ServiceName } from './services.ts'
 
 export const MARKER = `${SETTINGS_DIRECTORY}/setup.id`
@@ -92,7 +92,7 @@ export function settingsIn(text: string): Map<string, string> {
 }
 
 /** Returns the user and the password in a value of BROKER_JAAS, or null if it has none. */
-export function credentialsIn(value: string | undefined): ScramCredentials | null {
+export function saslUserIn(value: string | undefined): SaslUser | null {
   const { username, password } = Object.fromEntries(parseJaas(value ?? '')?.options ?? [])
   return username && password ? { mechanism: 'SCRAM-SHA-256', username, password } : null
 }

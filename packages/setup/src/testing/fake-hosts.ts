@@ -13,7 +13,7 @@ import { type HostFile, parseHostFile } from '../host-file.ts'
 import type { HostReport } from '../host-status.ts'
 import { planInstallation } from '../install-plan.ts'
 import { install } from '../installation.ts'
-import type { AskBroker, Machine, Permissions, ScramCredentials, Target } from '../machine.ts'
+import type { AskBroker, Machine, Permissions, SaslUser, Target } from '../machine.ts'
 import type { ClusterOptions } from '../new-cluster.ts'
 import { OperatorDirectory } from '../operator-directory.ts'
 import { BROKER_SETTINGS, settingsIn } from '../system-files.ts'
@@ -187,7 +187,7 @@ export class FakeSite {
 
   answerOfBroker(
     address: string,
-    { from, login, withSettings }: { from: string; login: ScramCredentials; withSettings?: boolean },
+    { from, login, withSettings }: { from: string; login: SaslUser; withSettings?: boolean },
   ): Awaited<ReturnType<AskBroker>> {
     const [name, port] = address.replace('127.0.0.1', from).split(':') as [string, string]
     const peer = this.hosts.get(name)

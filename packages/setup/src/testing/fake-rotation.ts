@@ -2,13 +2,13 @@
 import { certificatesIn } from '../certificates.ts'
 import { type ClusterAdmin, Rotation, type RotationPorts, type Step, type StepOptions } from '../rotation.ts'
 import type { Credentials } from '../rotation-rules.ts'
-import { BROKER_JAAS, credentialsIn, settingsIn } from '../system-files.ts'
+import { BROKER_JAAS, saslUserIn, settingsIn } from '../system-files.ts'
 import { type FakeHost, type FakeSite, NAMES, trusts } from './fake-hosts.ts'
 
 export function credentialsOf(host: FakeHost): Credentials {
   const read = (name: string) => certificatesIn(host.read(`/etc/ottla/${name}.pem`) ?? '')
   return {
-    user: credentialsIn(host.settings.get(BROKER_JAAS))?.username ?? '',
+    user: saslUserIn(host.settings.get(BROKER_JAAS))?.username ?? '',
     chain: read('broker'),
     trusted: read('ca'),
     storeChain: read('etcd-broker') || read('broker'),
@@ -70,7 +70,7 @@ export async function rotate(
 export function lockouts(site: FakeSite, names: readonly string[]): string[] {
   const admin = settingsIn(site.operator.read('/prod/admin.properties')!)
   const isValid = (jaas: string | undefined) =>
-    site.users.get(credentialsIn(jaas)!.username) === credentialsIn(jaas)!.password
+    site.users.get(saslUserIn(jaas)!.username) === saslUserIn(jaas)!.password
   const checks: [string, boolean][] = [['the password of admin', isValid(admin.get('sasl.jaas.config'))]]
   for (const name of names) {
     const host = site.host(name)
