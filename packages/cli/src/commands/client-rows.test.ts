@@ -94,6 +94,8 @@ test(
     cluster.faults.clear()
     cluster.faults.reject(DescribeClients, (_, address) => address === SECOND)
     assert.match(await preview(), /No producer or consumer of "t" was seen by the brokers that answered.\n/)
+    cluster.faults.on(DescribeClients, async (_, send) => ({ ...(await send()), errorCode: 31 }))
+    assert.match(await preview(), /Could not check who writes or reads "t"\. .*CLUSTER_AUTHORIZATION_FAILED/)
   }),
 )
 

@@ -207,20 +207,20 @@ test('a move that is stuck neither stops the restart nor counts as a replica in 
 
 test('a degraded broker gets a warning and is restarted first with its host, and one that cannot be asked gets neither', async (t) => {
   await using one = await fixture()
-  await one.start(1002)
-  let degraded = 'host-2:9102'
+  await one.start(1003)
+  let degraded = 'host-3:9102'
   new Intercepts(t).on(DescribeTaskFailures, async (_, send, address) => {
     if (address === 'own:9092') throw new Error('Planted')
     return { ...(await send()), ...(address === degraded && { restartProblem: 'it has no keys' }) }
   })
   const warningsIn = (text: string) => text.match(/Warning: .*/g)
   assert.deepEqual(warningsIn(await one.ottla('broker can-stop 3')), [
-    'Warning: broker 1002 is degraded: it has no keys',
+    'Warning: broker 1003 is degraded: it has no keys',
   ])
   const hostsOf = async (ids: string) => (await one.ottla(`cluster restart ${ids} --by-host`)).match(/host-\d/g)
-  assert.deepEqual(await hostsOf('3 2 1002'), ['host-2', 'host-3'])
-  degraded = 'host-3:9092'
-  assert.deepEqual(await hostsOf('2 1002 3'), ['host-3', 'host-2'])
-  assert.deepEqual(await hostsOf('3 2 1002'), ['host-3', 'host-2'])
-  assert.deepEqual(warningsIn(await one.ottla('cluster restart')), ['Warning: broker 3 is degraded: it has no keys'])
+  assert.deepEqual(await hostsOf('2 3 1003'), ['host-3', 'host-2'])
+  degraded = 'host-2:9092'
+  assert.deepEqual(await hostsOf('2 1003 3'), ['host-2', 'host-3'])
+  assert.deepEqual(await hostsOf('3 1003 2'), ['host-2', 'host-3'])
+  assert.deepEqual(warningsIn(await one.ottla('cluster restart')), ['Warning: broker 2 is degraded: it has no keys'])
 })
