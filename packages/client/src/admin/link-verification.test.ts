@@ -15,6 +15,7 @@ test('a comparison has the checksums of the source only if they were requested',
   }))
   await using client = await open()
   assert.deepEqual(await time.until(verifyLink(client, 'old')), comparison)
+  assert.partialDeepStrictEqual(broker.requests.at(-1)!.value, { records: false }, 'No records are transferred')
   assert.deepEqual(await time.until(verifyLink(client, 'old', { fingerprints: true })), {
     ...comparison,
     fingerprints: new Map([['records:t', 7]]),

@@ -285,6 +285,34 @@ scenario('a call that fails without a session uses no attempt, and makes no dead
   assert.deepEqual([member.calls, await fixture.committed(), await fixture.records('dead')], [['a', 'a'], '1 0', []])
 })
 
+scenario('a call that fails after its partitions have come back makes no dead letter', async (fixture) => {
+  await fixture.send(0, 'a')
+  const gate = deferred<void>()
+  const deadLetters = { producer: fixture.producer, topic: 'dead' }
+  const member = await fixture.start({}, () => member.calls.length === 1 && gate.promise, { deadLetters })
+  await fixture.time.sleep(2000)
+  fixture.network.cut('broker', 'process-1')
+  await fixture.time.sleep(20_000)
+  assert.deepEqual(
+    member.consumer.lag().map(({ lag }) => lag),
+    [null, null],
+  )
+  await fixture.time.sleep(40_000)
+  fixture.network.heal('broker', 'process-1')
+  await fixture.time.sleep(60_000)
+  gate.reject(new Error('unreachable'))
+  await fixture.time.sleep(5000)
+  assert.deepEqual([member.calls, await fixture.committed(), await fixture.records('dead')], [['a', 'a'], '1 0', []])
+})
+
+scenario('disposal waits for the running call, and commits it', async (fixture) => {
+  await fixture.send(0, 'a')
+  const { consumer } = await fixture.start({ waitMs: 0 }, () => fixture.time.sleep(3000))
+  await fixture.time.sleep(1000)
+  await consumer[Symbol.asyncDispose]()
+  assert.equal(await fixture.committed(), '1 0')
+})
+
 scenario('a rebalance in a backlog repeats nothing', async (fixture) => {
   for (const value of 'abcdefgh') await fixture.send(value.charCodeAt(0) % 2, value)
   const options = { protocol: 'classic', assignors: ['range'], recordsMax: 1 } as const

@@ -39,6 +39,17 @@ for (const [blame, options, callCount] of [
   })
 }
 
+test('a fatal error ends forEach even if the session may have expired', async (t) => {
+  const { time, consumer } = await start(t)
+  const error = Object.assign(new Error('no table'), { blame: 'fatal' })
+  const handler = t.mock.fn(() => {
+    time.stall(60_000)
+    throw error
+  })
+  await time.until(assert.rejects(consumer.forEach(handler, { attempts: 2 }), error), { withinMs: 100_000 })
+  assert.equal(handler.mock.callCount(), 1)
+})
+
 test('the warning about retries names the records', async (t) => {
   const { time, warnings, consumer } = await start(t)
   const ended = consumer.forEach(fail, { attempts: 4 })
@@ -69,6 +80,7 @@ test('after forEach has rejected, the consumer is not ready until the next call'
   await time.until(assert.rejects(consumer.forEach(fail)))
   assert.deepEqual(consumer.health(), { isLive: true, isReady: false, error: null })
   const running = consumer.forEach(() => {})
+  assert.equal(consumer.health().isReady, true)
   await time.until(
     assert.rejects(
       consumer.forEach(() => {}),

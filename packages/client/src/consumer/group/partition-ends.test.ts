@@ -88,10 +88,23 @@ test(
   'a partition without a known leader has no lag, and does not hide that of the others',
   onTwoBrokers(async (cluster) => {
     const { all, ends, left, lags } = await start(cluster)
-    all[0]!.topic = 'unknown'
+    all.push({ ...all[0]!, topic: 'unknown' })
     ends.follow()
     await cluster.time.sleep(1000)
-    assert.deepEqual(lags(), [null, 3])
+    assert.deepEqual(lags(), [3, 3, null])
+    left.abort()
+  }),
+)
+
+test(
+  'an application that asks for the lag often causes no more requests',
+  onTwoBrokers(async (cluster) => {
+    const { ends, left, asked } = await start(cluster)
+    for (let probes = 0; probes < 7; probes++) {
+      ends.follow()
+      await cluster.time.sleep(1000)
+    }
+    assert.deepEqual(asked.toSorted(), ['0 0', '0 0', '1 0', '1 0'])
     left.abort()
   }),
 )

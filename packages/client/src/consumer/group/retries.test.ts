@@ -56,6 +56,17 @@ test('a failure is reported once a minute for each place, and a batch by its fir
   )
 })
 
+test('a fatal error ends forEach even if the session may have expired', async (t) => {
+  const { time, consumer } = await start(t)
+  const error = Object.assign(new Error('no table'), { blame: 'fatal' })
+  const handler = t.mock.fn(() => {
+    time.stall(60_000)
+    throw error
+  })
+  await time.until(assert.rejects(consumer.forEach(handler, { attempts: 2 }), error), { withinMs: 100_000 })
+  assert.equal(handler.mock.callCount(), 1)
+})
+
 test('the warning about retries names the record', async (t) => {
   const { time, warnings, consumer } = await start(t)
   const ended = consumer.forEach(fail, { attempts: 4 })
