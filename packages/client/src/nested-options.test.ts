@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { completeBackoff } from './nested-options.ts'
+import { completeBackoff, withNumbers } from './nested-options.ts'
 import { PRODUCER_LIMITS } from './producer/producer-options.ts'
 import { SchemaRegistry } from './registry/schema-registry.ts'
 import { type Application, runApplication } from './testing/queue-fixture.ts'
@@ -31,6 +31,11 @@ test('a backoff that is no duration is rejected', () => {
   for (const firstMs of [Number.NaN, -1, '', ' ', '2s', true])
     assert.throws(() => backoffOf({ firstMs }), /^RangeError: Invalid firstMs .* in "backoff" of forEach/)
   assert.throws(() => backoffOf(2000), /Invalid backoff 2000 in forEach: write \{ firstMs, maxMs \}/)
+})
+
+test('only the named options become numbers, and the others stay', () => {
+  const options = { lingerMs: '5', transactionalId: '7' }
+  assert.deepEqual(withNumbers({ of: 'Producer', options, names: ['lingerMs'] }), { ...options, lingerMs: 5 })
 })
 
 /** The topics `a` and `b` each have the values 0 to 2 in their second partition. */

@@ -238,6 +238,7 @@ test('clientCredentials refuses a missing option and an insecure URL before any 
   for (const name of Object.keys(options))
     for (const value of [undefined, ''])
       assert.throws(() => clientCredentials({ ...options, [name]: value }), new RegExp(`TypeError: .*"${name}"`))
+  assert.throws(() => clientCredentials(undefined as never), /requires the option "url"/)
   assert.throws(() => clientCredentials({ ...options, url: 'http://provider/token' }), /insecure: use https/)
   assert.throws(() => clientCredentials({ ...options, url: 'file:///token' }), /not a file/)
 })

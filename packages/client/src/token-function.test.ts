@@ -132,11 +132,25 @@ function wrapped(time: FakeTime, results: (() => string | Promise<string>)[], ti
   return { state, token: retriableToken(token, { timers: time, timeoutMs, warn, isClosed: () => state.isClosed }) }
 }
 
+test('a failure becomes retriable only after the first token, and never if it is a refusal', async () => {
+  const refusal = new AuthenticationError('revoked')
+  const fail = (error: Error) => () => Promise.reject(error)
+  const results = [fail(FETCH_FAILED), () => 'a', () => 'b', fail(FETCH_FAILED), () => '', fail(refusal)]
+  const { state, token } = wrapped(new FakeTime(), results)
+  await assert.rejects(token(), FETCH_FAILED)
+  assert.deepEqual([await token(), await token()], ['a', 'b'])
+  await assert.rejects(token(), { name: 'ConnectionClosedError', cause: FETCH_FAILED })
+  await assert.rejects(token(), /returned no token/)
+  await assert.rejects(token(), refusal)
+  assert.equal(state.warnings.length, 2)
+})
+
 test('a slow function keeps working, and its first call is not repeated', async () => {
   const time = new FakeTime()
   const slow = (value: string) => () => time.sleep(40_000).then(() => value)
   const { state, token } = wrapped(time, [slow('a'), slow('b'), () => Promise.reject(new Error('busy'))])
   assert.deepEqual([await time.until(token(), { withinMs: 41_000 }), state.calls], ['a', 1])
+  assert.match(`${state.warnings}`, /has not returned within 15000 ms/)
   assert.equal(await time.until(token(), { withinMs: 41_000 }), 'b')
   await time.run(100_000)
   assert.equal(state.calls, 4)

@@ -155,6 +155,17 @@ test('a consumer that rejoins keeps its lag current, and a loop makes it ready a
     assert.ok(lags().length === 2 && !lags().includes(null), `${lags()}`)
   }))
 
+test('a consumer that rejoins requests no ends unless the application has asked for its lag', () =>
+  runApplication(async (application) => {
+    const { time } = application
+    const { consumer, lags } = await fixture(application, { processingTimeoutMs: 30_000 })
+    await assert.rejects(consumer.forEach(async () => await time.sleep(50_000)))
+    consumer.pause()
+    void consumer.records().next()
+    await time.sleep(20_000)
+    assert.deepEqual(lags(), [null, null])
+  }))
+
 test(
   'a leader that does not respond hides only its own lag, and a recreated topic has none before its first fetch',
   onTwoBrokers(async ({ fill, join, append, recreate, network, time }) => {

@@ -1,9 +1,12 @@
-/** Tests `queue.health()`, against a real broker in simulated time. */
+/** Tests how `work` begins and ends, and `queue.health()`, against a real broker in simulated time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { formats } from '../formats.ts'
 import type { Kafka } from '../kafka.ts'
+import { Intercepts } from '../testing/intercepts.ts'
 import { runApplication } from '../testing/queue-fixture.ts'
 
 const queueOf = (kafka: Kafka, name = 'mails') => kafka.queue(name, { value: formats.text })
@@ -78,7 +81,42 @@ test('work without a handler, or with an invalid option, is rejected', () =>
     const queue = queueOf(open())
     await assert.rejects(queue.work('send' as never), /A handler function is required/)
     await assert.rejects(
-      queue.work(() => {}, { concurrency: 0 }),
-      /concurrency/,
+      queue.work(() => {}, { timeoutMs: 0 }),
+      /Invalid timeoutMs 0/,
     )
+  }))
+
+test('a worker that starts in a paused queue runs no job, however long it takes to find that out', (t) =>
+  runApplication(async ({ open, time }) => {
+    const queue = queueOf(open())
+    await queue.add('a')
+    await queue.pause()
+    new Intercepts(t).on(ListOffsets, (_, send) => time.sleep(5000).then(() => send()))
+    const jobs: string[] = []
+    void queueOf(open()).work(({ value }) => jobs.push(value))
+    await time.sleep(30_000)
+    assert.deepEqual(jobs, [])
+  }))
+
+test('no worker starts after a close while it reads whether the queue is paused', (t) =>
+  runApplication(async ({ open, time }) => {
+    const [kafka, admin] = [open(), await open().admin()]
+    let closing: Promise<void> | undefined
+    new Intercepts(t).on(Metadata, (request, send) => {
+      if (request.topics?.some(({ name }) => name === 'mails.control')) closing ??= kafka.close()
+      return send()
+    })
+    await queueOf(kafka).work(() => {})
+    await Promise.all([closing, time.sleep(1000)])
+    assert.deepEqual([closing !== undefined, await admin.listGroups()], [true, []])
+  }))
+
+test('a job that cannot be added fails within the minute that a proxy gives a web request', () =>
+  runApplication(async ({ open, time, network }) => {
+    const queue = queueOf(open())
+    await queue.add('a')
+    network.cut('broker', 'process-0')
+    const beganMs = time.monotonicMs()
+    await assert.rejects(queue.add('b'))
+    assert.ok(time.monotonicMs() - beganMs < 60_000)
   }))
