@@ -58,6 +58,18 @@ for (const [fields, problem] of PROBLEMS) {
   })
 }
 
+test('a problem names its first topic or partition, and counts the others', () => {
+  const group = { name: 'g', state: 'Stable', protocol: 'classic', members: 1, lag: 1, lagSeconds: 301 } as const
+  const named = (...topics: string[]) => {
+    const rows = topics.map((topic) => ({ topic, partition: 0, offsets: 1 }))
+    const fields = { unassigned: topics, unsubscribed: topics, stuck: rows, expired: rows }
+    const problems = groupProblems([{ ...group, verdict: 'stuck', ...fields }], 0)
+    return problems.map(({ message }) => /(?:topic|partition) (a.*?)[,.]/.exec(message)![1]).sort()
+  }
+  assert.deepEqual(named('a'), ['a', 'a', 'a', 'a-0'])
+  assert.deepEqual(named('a', 'b', 'c'), ['a (and 2 more)', 'a (and 2 more)', 'a (and 2 more)', 'a-0 (and 2 more)'])
+})
+
 test('a stuck group names the transaction only if its members wait for it', () => {
   const group = {
     name: 'g',

@@ -2,6 +2,7 @@
  * Decides which groups are a problem. deploy/monitoring/alerts.yml has the same two limits. This module has no side
  * effects.
  */
+import { listed } from '@ottla/base'
 import type { GroupDescription } from '@ottla/client/admin'
 import type { BlockingTransaction, GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
 import type { PartitionLag } from './group-lag.ts'
@@ -122,10 +123,6 @@ function warningOf(name: string) {
   return { severity: 'warning', subject: name, sinceMs: null, page: `/groups/${encodeURIComponent(name)}` } as const
 }
 
-function more({ length }: readonly unknown[]): string {
-  return length === 1 ? '' : ` and ${length - 1} more`
-}
-
 function* obstacleProblems(group: GroupSummary, nowMs: number): Generator<GroupProblem> {
   const { name, unassigned, blockedBy, removalLoop } = group
   const shared = { ...warningOf(name), code: 'group-stuck' } as const
@@ -134,7 +131,7 @@ function* obstacleProblems(group: GroupSummary, nowMs: number): Generator<GroupP
     yield {
       ...shared,
       kind: 'group-unassigned',
-      message: `Group "${name}" subscribes to topic ${unassigned[0]}${more(unassigned)}, which is not assigned to its subscribers.`,
+      message: `Group "${name}" subscribes to topic ${listed(unassigned, { max: 1 })}, which is not assigned to its subscribers.`,
       advice: 'If its members subscribe to different topics, give each application its own group.',
       values: { ...values, topic: unassigned[0]!, unassigned: true },
     }
@@ -182,7 +179,7 @@ function* offsetProblems({ name, expired = [], unsubscribed = [] }: GroupSummary
     yield {
       ...shared,
       kind: 'group-records-expired',
-      message: `Group "${name}" may have lost up to ${count} records of topic ${topic}${more(expired)}, which were deleted before it committed them.`,
+      message: `Group "${name}" may have lost up to ${count} records of topic ${listed([topic], { total: expired.length })}, which were deleted before it committed them.`,
       advice:
         'Raise the retention, and check what the application is missing. To accept the loss, run: ottla group reset-offsets',
       code: 'group-late',
@@ -194,7 +191,7 @@ function* offsetProblems({ name, expired = [], unsubscribed = [] }: GroupSummary
   yield {
     ...shared,
     kind: 'group-unsubscribed',
-    message: `Group "${name}" has offsets for topic ${topic}${more(unsubscribed)}, to which none of its members subscribes.`,
+    message: `Group "${name}" has offsets for topic ${listed([topic], { total: unsubscribed.length })}, to which none of its members subscribes.`,
     advice: 'Start the missing consumers. If the group has left the topic, run: ottla group delete-offsets',
     code: 'group-stuck',
     values: { group: name, minutes: 0, topic, unsubscribed: true },
@@ -232,14 +229,13 @@ function problemOf(
   }
   if (stuck.length > 0) {
     const { topic, partition } = stuck[0]!
-    const others = stuck.length === 1 ? '' : ` and ${stuck.length - 1} more`
     const advice =
       members === 0
         ? 'It has no members. Start its application, or delete the group if it is no longer needed.'
         : "Check its consumers' logs for a record that keeps failing, and run: ottla group describe"
     return problem(
       'group-stuck',
-      `Group "${name}" makes no progress in partition ${topic}-${partition}${others}.`,
+      `Group "${name}" makes no progress in partition ${listed([`${topic}-${partition}`], { total: stuck.length })}.`,
       advice,
     )
   }
