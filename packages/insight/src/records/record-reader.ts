@@ -230,22 +230,18 @@ export class RecordReader {
     if (this.#masks !== null) return truncate(this.#masked(bytes, decoded, { part, isNamed }), bytesMax)
     if (decoded === null) return contentOf(bytes, bytesMax)
     if (!('text' in decoded)) return { ...contentOf(bytes, bytesMax), ...decoded }
-    const names = this.#schemaNames(bytes, decoded, { topic, part, headers })
+    const names = this.#schemaNames(bytes, { topic, part, headers })
     const content = truncate({ ...decoded, ...names, bytes: bytes.length, cut: false }, bytesMax)
     return content.cut ? content : { ...content, original: bytes.toString('base64') }
   }
 
   /** Names the schema and the message of decoded bytes. A search does not need that. */
-  #schemaNames(
-    bytes: Buffer,
-    { as }: Decoded,
-    { topic, part, headers }: Shown,
-  ): Pick<Content, 'schemaId' | 'schemaGuid' | 'message'> {
+  #schemaNames(bytes: Buffer, { topic, part, headers }: Shown): Pick<Content, 'schemaId' | 'schemaGuid' | 'message'> {
     const framed = framingOf(bytes, part, headers)
     if (framed === null) return {}
     const { path, payload, head } = framed
     const id = path.startsWith('ids/') ? { schemaId: Number(schemaName(path)) } : { schemaGuid: schemaName(path) }
-    const schema = as === 'protobuf' ? this.#schemas.known(path, `${topic}-${part}`) : undefined
+    const schema = this.#schemas.known(path, `${topic}-${part}`)
     const message = schema !== undefined && 'read' in schema ? schema.messageOf?.(payload, head) : undefined
     return message === undefined ? id : { ...id, message }
   }

@@ -31,8 +31,11 @@ test('a decoded value names its schema, and in Protobuf its message', async () =
       .filter(([name]) => /^(schema|message|cut)/.test(name))
       .map((entry) => entry.join('='))
   }
+  assert.deepEqual(await namesOf('81a16101'), ['cut=false'])
   assert.deepEqual(await namesOf('000000000702'), ['schemaId=7', 'cut=false'])
   assert.deepEqual(await namesOf('000000000802020801'), ['schemaId=8', 'message=p.B', 'cut=false'])
+  const byId = { key: '__value_schema_id', value: Buffer.from('0000000007', 'hex') }
+  assert.deepEqual(await namesOf('02', [byId]), ['schemaId=7', 'cut=false'])
   const header = { key: '__value_schema_id', value: Buffer.from(`${'01'.repeat(17)}0202`, 'hex') }
   assert.deepEqual(await namesOf('0801', [header]), [`schemaGuid=${GUID}`, 'message=p.B', 'cut=false'])
 })
