@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createAcls, createTopics } from '@ottla/client/admin'
+import { ConnectionClosedError } from '@ottla/client/errors'
+import { Intercepts } from '@ottla/client/testing/intercepts.ts'
+import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
+import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import { DescribeElections } from '@ottla/protocol/apis/10014-describe-elections.ts'
 import { startCluster } from '../testing/cluster-fixture.ts'
 
 test('a broker has a utilization from the second reading on, and one broker on each host gives no hosts', async () => {
@@ -104,4 +109,36 @@ test('the controller names the stopped broker that alone has the records of an o
       { topic: 'orders', partitions: 1, blocked: 1, onlyOn: '3' },
     ],
   )
+})
+
+test('only a controller that responds is asked about elections, and only while a partition has no leader', async (t) => {
+  await using stack = new AsyncDisposableStack()
+  const { time, client, brokers, stop, read } = await startCluster(stack, ['a', 'b', 'c'])
+  await time.until(createTopics(client, [{ name: 'orders', assignments: [[3], [1]] }]))
+  const faults = stack.adopt(new Intercepts(t), (one) => one.clear())
+  const asked = async (): Promise<string[]> => {
+    const addresses: string[] = []
+    faults.on(DescribeElections, (_, send, address) => {
+      addresses.push(address)
+      return send()
+    })
+    await read()
+    faults.clear()
+    return addresses
+  }
+  assert.deepEqual(await asked(), [])
+  await stop(brokers[2]!)
+  assert.deepEqual(await asked(), ['a:9092'])
+  faults.reject(DescribeLogDirs, (_, address) => address === 'a:9092')
+  assert.deepEqual(await asked(), [])
+  const failures = [{ task: 'metadata-hold', subject: '', message: 'On hold.', durationMs: 0 }]
+  faults.on(DescribeTaskFailures, async (_, send) => ({ ...(await send()), failures }))
+  assert.deepEqual(await asked(), [])
+
+  faults.loseResponse(DescribeElections)
+  assert.equal((await read()).problems[1]!.values.onlyOn, '3')
+  faults.on(DescribeElections, () => Promise.reject(new ConnectionClosedError('planted')))
+  const startMs = time.monotonicMs()
+  assert.match((await read()).problems[1]!.advice, /^Start the brokers/)
+  assert.ok(time.monotonicMs() - startMs < 10_000)
 })

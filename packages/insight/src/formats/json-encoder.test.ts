@@ -48,6 +48,7 @@ test('an object with base64 is bytes, at any depth, unless the schema takes it a
   )
   await assert.rejects(hexOf('AVRO', 'bytes', '{"base64":"Q"}'), /expected a Buffer/)
   await assert.rejects(hexOf('JSON', { type: 'string' }, '{"base64":"QQ=="}'), /string/)
+  await assert.rejects(hexOf('JSON', { properties: { base64: { type: 'number' } } }, '{"base64":"QQ=="}'), /number/)
   await assert.rejects(hexOf('AVRO', 'bytes', `${'['.repeat(3000)}${']'.repeat(3000)}`), /expected a Buffer/)
   await assert.rejects(hexOf('AVRO', 'bytes', `${'{"a":'.repeat(3000)}1${'}'.repeat(3000)}`), /expected a Buffer/)
 })

@@ -54,6 +54,11 @@ test('a field whose name has the character of an operator can be searched', () =
   assert.ok(finds('a.1.b>=2', '{"a":[{"b":1},{"b":2}]}'))
 })
 
+test('a comparison finds no tombstone, and is not searched as a value', () => {
+  assert.equal(new RecordFilter({ fields: ['a!=5'] }).matches(filtered({ key: null, value: null, headers: [] })), false)
+  assert.equal(finds('a>5', '{"a>":"a>5"}'), false)
+})
+
 test('a field search without a path, an operator or an operand is rejected', () => {
   for (const search of ['amount', '=5', '==5', '>5', 'amount>', 'amount< '])
     assert.throws(() => new RecordFilter({ fields: [search] }), /expected PATH=VALUE, or a comparison/, search)

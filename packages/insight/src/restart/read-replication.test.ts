@@ -3,10 +3,11 @@ import { test } from 'node:test'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 import { onTwoBrokers, SECOND } from '@ottla/client/testing/two-brokers.ts'
 import { errorCode } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
-import { readReplication, restartProblemOf } from './read-replication.ts'
+import { isOttla, readReplication, restartProblemOf } from './read-replication.ts'
 
 const { signal } = new AbortController()
 
@@ -39,15 +40,42 @@ test(
     faults.on(DescribeLogDirs, async (_, send) => {
       const response = await send()
       const [directory] = response.results
-      const topics = ['deleted', 'a'].map((name) => ({ ...directory!.topics[0]!, name }))
+      const topics = ['deleted', 'secret'].map((name) => ({ ...directory!.topics[0]!, name }))
       return { ...response, results: [{ ...directory, topics }] }
     })
     const read = () => readReplication(client, { signal, isConfirmed: true })
     assert.equal((await read()).partitions.length, 2)
-    await deny('describe topic a')
-    await deny('read topic a')
+    await deny('describe topic secret')
+    const named: unknown[] = []
+    faults.on(Metadata, (request, send) => {
+      named.push(...(request.topics ?? []).map(({ name }) => name))
+      return send()
+    })
     await assert.rejects(read(), { name: 'HiddenTopicsError' })
+    assert.ok(!named.includes('secret'), 'A request for the hidden topic would be audited as a denial')
     faults.reject(ExplainAccess)
     await assert.rejects(read(), { name: 'HiddenTopicsError' })
+  }),
+)
+
+test("a cluster is Ottla only if its brokers have Ottla's own APIs", (t) =>
+  onTwoBrokers(async ({ client }) => {
+    const call = { signal, timeoutMs: 1_000 }
+    assert.equal(await isOttla(client, call), true)
+    t.mock.method(await client.connections.any({ signal }), 'versionOf', () => {
+      throw new UnsupportedVersionError('unknown API')
+    })
+    assert.equal(await isOttla(client, call), false)
+  })(t))
+
+test(
+  'a topic that is created during the check is not taken for a hidden one',
+  onTwoBrokers(async ({ client, faults, fill }) => {
+    await fill('a')
+    faults.on(Metadata, async (request, send) => ({
+      ...(await send()),
+      ...(request.topics === null && { topics: [] }),
+    }))
+    assert.deepEqual((await readReplication(client, { signal, isConfirmed: true })).partitions, [])
   }),
 )
