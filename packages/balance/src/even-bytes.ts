@@ -50,22 +50,19 @@ function giveAll(placement: Placement, { goal, tolerance }: Step): void {
   const bounds = boundsAround(placement.meanOf('bytes'), tolerance)
   const pass = (trade: Evening['trade']): void => evenPairs(placement, { measure: 'bytes', bounds, trade })
   for (const filter of TOPIC_PASSES) pass((way, middle) => giveFitting(placement, way, { middle, filter, goal }))
-  pass(
-    (way, middle) =>
-      giveFitting(placement, way, { middle, filter: () => true, goal }) || giveOversized(placement, way, goal),
-  )
+  pass((way, middle) => giveFitting(placement, way, { middle, goal }) || giveOversized(placement, way, goal))
 }
 
 /** Moves the largest replica with which neither broker crosses the middle. */
 function giveFitting(
   placement: Placement,
   way: Way,
-  { middle, filter, goal }: { readonly middle: number; readonly filter: TopicFilter; readonly goal: Goal },
+  { middle, ...choice }: { readonly middle: number; readonly filter?: TopicFilter; readonly goal: Goal },
 ): boolean {
   const giver = placement.amountOn(way.from, 'bytes')
   const taker = placement.amountOn(way.to, 'bytes')
   const candidates = largeReplicas(placement, way.from, Math.min(giver - middle, middle - taker))
-  const chosen = placement.bestForTopics(candidates, way, { goal, filter })
+  const chosen = placement.bestForTopics(candidates, way, choice)
   if (chosen !== null) placement.move(chosen, way, { goal: 'bytes' })
   return chosen !== null
 }

@@ -58,7 +58,7 @@ function shed(placement: Placement, index: number, from: number): void {
     .filter((way) => loads.isImprovedBy({ ...way, load }) && placement.mayPlace(index, way))
   const direct = ways.find((way) => placement.mayMove(index, way, 'traffic'))
   if (direct !== undefined) {
-    placement.move(index, direct, { goal: 'traffic' })
+    placement.move(index, direct)
     return
   }
   for (const way of ways) {
@@ -73,8 +73,8 @@ function shed(placement: Placement, index: number, from: number): void {
           placement.mayExchange({ ...way, given: [index], taken: other }, 'traffic'),
       )
     if (taken === undefined) continue
-    placement.move(index, way, { goal: 'traffic' })
-    placement.move(taken, back, { goal: 'traffic', makesRoom: true })
+    placement.move(index, way)
+    placement.move(taken, back)
     return
   }
 }

@@ -15,7 +15,7 @@ const SIMILAR_REPLICAS_MAX = 256
 const SIMILAR_SIZE_RATIO = 0.9
 
 export interface Purpose {
-  readonly goal: Measure | 'traffic'
+  readonly goal: Measure
   /** Whether the move is the part of an exchange that goes against the goal. */
   readonly makesRoom?: boolean
 }
@@ -42,7 +42,7 @@ interface Placed {
    * sync.
    */
   offlineCount: number
-  /** Why a replica was last moved for evenness. */
+  /** Why a replica was last moved for a measure. */
   purpose: Purpose | null
 }
 
@@ -258,7 +258,7 @@ export class Placement {
   }
 
   /** Moves a replica. The new replica takes the position of the old one in the replica list. */
-  move(index: number, { from, to }: Way, purpose: Purpose): void {
+  move(index: number, { from, to }: Way, purpose: Purpose | null = null): void {
     this.#move(index, from, this.#holders.get(to)!)
     this.#partitions[index]!.purpose = purpose
   }
@@ -320,7 +320,7 @@ export class Placement {
 
   /** Sums up what the trade shifts. A light load holds up only a single move for bytes. */
   #keepsRanks({ from, to, given, taken }: Trade, goal: Goal): boolean {
-    const countsLight = taken === undefined && (goal === 'bytes' || goal === 'aim for bytes')
+    const countsLight = taken === undefined && goal === 'aim for bytes'
     const shift = { from, to, bytes: 0, replicas: 0, leaders: 0, load: 0, topics: [] as TopicShift[] }
     const add = (index: number, id: number, sign: 1 | -1): void => {
       const load = this.loadOf(index, id)

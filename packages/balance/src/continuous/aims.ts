@@ -124,7 +124,7 @@ export function evenPlacement(state: ClusterState, uneven: Unevenness): Reasoned
   const reasonOf = (move: Move): string => {
     if (!isCopy(move)) return LEADERSHIP
     const { goal, makesRoom = false } = purposes.get(keyOf(move))!
-    const why = goal === 'traffic' || uneven[goal] === null ? '' : `: ${uneven[goal]}`
+    const why = uneven[goal] === null ? '' : `: ${uneven[goal]}`
     return `${makesRoom ? 'makes room for a move that evens' : 'evens'} out ${goal}${why}`
   }
   const moves = movesOf(state, placement)

@@ -58,7 +58,7 @@ export class DailyTraffic {
       this.#current.add(sample, partMs)
       this.ageMs += partMs
       leftMs -= partMs
-      if (leftMs === 0 && this.#current.ageMs < periodMs) return
+      if (this.#current.ageMs < periodMs) continue
       if (this.#periods.push(this.#current) > PERIODS_PER_DAY) this.#periods.shift()
       this.#current = new TrafficMean(Number.POSITIVE_INFINITY)
     }
