@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { BalancedPartition, ClusterState } from './cluster-state.ts'
-import type { Goal } from './goals.ts'
+import { byteRangeOf, type Goal, keepsRanks, type Shift } from './goals.ts'
 import { Placement } from './placement.ts'
 import { planBalance } from './plan.ts'
 import { afterMoves } from './testing/generated-clusters.ts'
+import { smallCluster } from './testing/small-clusters.ts'
 
 const GB = 1e9
 const WAY = { from: 1, to: 2 }
@@ -161,4 +162,74 @@ test('nothing is copied for the traffic of a topic whose partitions do not divid
     )
     assert.deepEqual(planBalance(afterMoves({ brokers, partitions }, moves)).moves, [])
   }
+})
+
+const RANKED: readonly Goal[] = [
+  'bytes',
+  'topics',
+  'traffic',
+  'aim for bytes',
+  'aim for replicas',
+  'leaders',
+  'leaders of a topic',
+]
+
+/** The highest goal that may not make this shift. */
+function vetoed(placement: Placement, shift: Partial<Shift>): Goal | undefined {
+  return RANKED.find((goal) => !keepsRanks(placement, { goal, shift: { ...WAY, ...shift } }))
+}
+
+test('a shift between even brokers is vetoed just beyond each tolerance, in either direction', () => {
+  const placement = new Placement(smallCluster('12', '100x 1 1MB/s, 100x 2 1MB/s'))
+  for (const [measure, amount, goal] of [
+    ['bytes', 5 * GB, undefined],
+    ['bytes', 6 * GB, 'aim for replicas'],
+    ['bytes', 10 * GB, 'aim for replicas'],
+    ['bytes', 11 * GB, 'topics'],
+    ['load', 10e6, undefined],
+    ['load', 11e6, 'aim for bytes'],
+    ['replicas', 5, undefined],
+    ['replicas', 6, 'leaders'],
+    ['replicas', 20, 'leaders'],
+    ['replicas', 21, 'traffic'],
+    ['leaders', 5, undefined],
+    ['leaders', 6, 'leaders of a topic'],
+  ] as const)
+    for (const sign of [1, -1])
+      assert.equal(vetoed(placement, { [measure]: sign * amount }), goal, `${sign * amount} ${measure}`)
+})
+
+test('brokers beyond the tolerance of a count may trade, unless they end further from it', () => {
+  const placement = new Placement(smallCluster('1234', '115x 1, 105x 2, 95x 3, 85x 4'))
+  for (const [from, to, leaders, isAllowed] of [
+    [1, 4, 30, true],
+    [1, 4, 31, false],
+    [1, 2, 5, true],
+    [3, 4, 5, true],
+    [2, 1, 1, false],
+    [4, 3, 1, false],
+    [2, 3, 10, true],
+  ] as const)
+    assert.equal(vetoed(placement, { from, to, leaders }) === undefined, isAllowed, `${leaders} from ${from} to ${to}`)
+})
+
+test('the broker that loses replicas of a major topic must keep half of its share', () => {
+  const placement = new Placement(smallCluster('12', '2x 1 a, 6x 2 a, 4x 1 b'))
+  const goalsFor = (topic: string, counts: readonly number[]) =>
+    counts.map((count) => vetoed(placement, { topics: [{ replicas: placement.topics.get(topic)!.replicas, count }] }))
+  assert.deepEqual(goalsFor('a', [1, -4, -5]), ['traffic', undefined, 'traffic'])
+  assert.deepEqual(goalsFor('b', [0, 3, 4]), [undefined, undefined, 'traffic'])
+})
+
+test('bytes may shift as far as both brokers stay within the tolerance, or no further beyond it', () => {
+  const placement = new Placement(smallCluster('123', '1 140GB, 2 60GB, 3 100GB'))
+  for (const [from, to, least, most] of [
+    [1, 2, 0, 65],
+    [2, 1, -65, 0],
+    [1, 3, 0, 25],
+    [3, 1, -25, 0],
+    [3, 2, 0, 25],
+    [2, 3, -25, 0],
+  ] as const)
+    assert.deepEqual(byteRangeOf(placement, { from, to, tolerance: 0.25 }), { least: least * GB, most: most * GB })
 })

@@ -63,3 +63,11 @@ for (const [rule, values, load, isImproved, isHarmed] of [
     assert.deepEqual([loads.isImprovedBy(shift), loads.isHarmedBy(shift)], [isImproved, isHarmed])
   })
 }
+
+test('the overload is what exceeds the tolerance, as a multiple of the mean, and the worst broker counts most', () => {
+  const cases = [loadsOf(0, 0), loadsOf(1_100, 900), loadsOf(1_600, 400), loadsOf(1_400, 1_500, 100)]
+  assert.deepEqual(
+    cases.map(({ overload }) => overload),
+    [0, 0, 0.5, 0.5],
+  )
+})

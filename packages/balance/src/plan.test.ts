@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import type { BalancedPartition, ClusterState } from './cluster-state.ts'
-import { type BalancePlan, planBalance, TooFewBrokersError } from './plan.ts'
+import { type BalancePlan, even, planBalance, TooFewBrokersError } from './plan.ts'
+import { changesBy, smallCluster } from './testing/small-clusters.ts'
 import { AIM } from './tolerances.ts'
 
 type Racks = readonly (string | null)[]
@@ -331,4 +332,32 @@ test('balances 10,000 partitions across 20 brokers when a broker joins or leaves
       0,
     )
   }
+})
+
+test('the number of leaders alone is worth a copy, of small partitions and of large ones', () => {
+  for (const size of ['0GB', '1GB']) {
+    const { after } = planBalance(smallCluster('123', `6x 1 ${size}, 6x 23 ${size}`))
+    assert.deepEqual(
+      after.map(({ leaders }) => leaders),
+      [4, 4, 4],
+      size,
+    )
+  }
+})
+
+test('the limit for bytes is enforced only when the other steps have ended, which saves copies', () => {
+  const { moves } = planBalance(smallCluster('123', '2 12GB, 23 10GB, 3x 3 4GB, 3 6GB'))
+  assert.deepEqual(
+    moves.map(({ partition, to }) => `${partition}:${to}`),
+    ['0:1', '3:1', '5:2'],
+  )
+})
+
+test('a caller can forbid that the number of leaders causes the first copy', () => {
+  const options = { bytesTrigger: AIM, isThorough: true, mayCopyForLeaders: false }
+  const state = smallCluster('123', '6x 1, 3x 23, 3x 32')
+  assert.equal(
+    changesBy((placement) => even(placement, options), state),
+    '',
+  )
 })

@@ -6,6 +6,8 @@ import { evenPlacement } from './continuous/aims.ts'
 import { planBalance } from './plan.ts'
 import { afterMoves } from './testing/generated-clusters.ts'
 import { leastBytes } from './testing/mixed-topics.ts'
+import { smallCluster } from './testing/small-clusters.ts'
+import { Shares, topicsOf } from './topic-shares.ts'
 import { unevenness, unevenTopic } from './unevenness.ts'
 
 const GB = 1e9
@@ -86,4 +88,33 @@ test('a broker without a replica of a major topic is named, unless it is cordone
   assert.equal(unevenTopic(state), 'broker 4 has no replica of topic "orders"')
   assert.equal(unevenTopic({ ...state, brokers: state.brokers.with(3, { id: 4, rack: null, freeBytes: -1 }) }), null)
   assert.equal(unevenTopic(stateOf(4, (partition) => rotated(partition, 4))), null)
+})
+
+test('a broker is short under half of its share, and crowded over twice its share', () => {
+  for (const [counts, change, expected] of [
+    [[1, 3, 2], 0, 'fine'],
+    [[1, 4, 2], 0, 'short'],
+    [[1, 3, 2], -1, 'short'],
+    [[0, 2, 1], 0, 'short'],
+    [[0, 1, 1], 0, 'fine'],
+    [[4, 1, 1], 0, 'fine'],
+    [[4, 1, 1], 1, 'crowded'],
+    [[1, 0, 0], 0, 'fine'],
+    [[2, 0, 0], 0, 'crowded'],
+  ] as const) {
+    const shares = new Shares(3)
+    for (const [id, count] of counts.entries()) shares.add(id, count)
+    const found = shares.isShort(0, change) ? 'short' : shares.isCrowded(0, change) ? 'crowded' : 'fine'
+    assert.equal(found, expected, `${counts} ${change}`)
+    assert.equal(shares.surplus({ from: 0, to: 1 }), counts[0] - counts[1])
+  }
+})
+
+test('a topic is major from a twentieth of the stored bytes, and none is in an empty cluster', () => {
+  const majorsOf = (rows: string) =>
+    Array.from(topicsOf(smallCluster('12', rows).partitions, 2)).flatMap(([name, { isMajor, indexes }]) =>
+      isMajor ? `${name} ${indexes}` : [],
+    )
+  assert.deepEqual(majorsOf('12 a 2GB, 1 b 4GB, 1 c 91GB, 1 a'), ['a 0,3', 'c 2'])
+  assert.deepEqual(majorsOf('1 a 0GB'), [])
 })

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import type { BalancedPartition } from './cluster-state.ts'
 import { evenTrafficByCopies, evenTrafficByLeaders } from './even-traffic.ts'
 import { Placement } from './placement.ts'
+import { changesBy, smallCluster } from './testing/small-clusters.ts'
 
 /** The replicas, one digit each, and the MB per second that consumers read. */
 type Row = readonly [replicas: string, readMb: number, more?: Partial<BalancedPartition>]
@@ -123,3 +124,11 @@ const BY_COPIES: readonly (readonly [rule: string, readonly Row[], replicas: str
 
 for (const [rule, rows, replicas] of BY_COPIES)
   test(`copies: ${rule}`, () => assert.equal(after(rows, evenTrafficByCopies), replicas))
+
+for (const [rule, brokers, rows, changes] of [
+  ['of two brokers with room, the less loaded takes the replica', '123', '1 5MB/s, 1 5GB 2MB/s, 2 1MB/s', '0:3'],
+  ['a light load is not worth a copy', '12', '1 3MB/s, 1 0GB 0.05MB/s', ''],
+  ['a replica is exchanged for one with half of its load', '12', '2x 1 2MB/s, 2 1MB/s, 2 pinned', '0:2 2:1'],
+  ['a replica is not exchanged for a busier one', '12', '2x 1 2MB/s, 2 1.1MB/s, 2 pinned', ''],
+] as const)
+  test(`copies: ${rule}`, () => assert.equal(changesBy(evenTrafficByCopies, smallCluster(brokers, rows)), changes))

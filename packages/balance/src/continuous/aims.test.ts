@@ -4,6 +4,7 @@ import type { LogDirectory } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 import type { BalancedBroker, BalancedPartition, ClusterState } from '../cluster-state.ts'
 import { NO_CAPACITY } from '../snapshot.ts'
+import { smallCluster } from '../testing/small-clusters.ts'
 import { unevenness, unevenTraffic } from '../unevenness.ts'
 import * as aims from './aims.ts'
 import { heal } from './healing.ts'
@@ -204,4 +205,56 @@ test('only a cordoned broker without replicas is left out, and a plan for bytes 
     [1, 3],
   )
   assert.deepEqual(evenBytes(stateOf('12', ['12', '12'])), [])
+})
+
+test('each move for evenness names its measure, and the broker that is beyond the limit of that', () => {
+  const reasonsOf = (rows: string) => [...new Set(evenBytes(smallCluster('12', rows)).map(({ reason }) => reason))]
+  const bytes = 'out bytes: broker 1 has 127% of the mean of 15.4 GiB'
+  assert.deepEqual(reasonsOf('1, 2x 1 10GB, 2x 2 6GB'), [`evens ${bytes}`, `makes room for a move that evens ${bytes}`])
+  assert.match(reasonsOf('1 83GB, 1 15GB, 1 14GB, 2x 2 44GB').join(), /^evens out bytes: broker 1 has 112% [^,]*$/)
+})
+
+const withFirstCordoned = (state: ClusterState) =>
+  aims.evenTraffic({ ...state, brokers: state.brokers.with(0, { id: 1, rack: null, freeBytes: NO_CAPACITY }) })
+const longAfterJoin = (state: ClusterState) => aims.evenPlacement(state, unevenness(state, { isAfterJoin: false }))
+
+for (const [rule, plan, brokers, rows, moves] of [
+  ['nothing is copied for a few bytes', longAfterJoin, '12', '3x 1 0.00001GB, 2 0.00001GB', ''],
+  ['no large partition is copied for a count', evenBytes, '12', '1 4GB, 4x 2', ''],
+  ['no large partition is copied for the current traffic', evenBytes, '12', '2x 1 5MB/s, 2x 2', ''],
+  ['a plan with a copy also has its changes of leaders', evenBytes, '12', '2, 21 5MB/s, 2 2MB/s', '0:1 1:12'],
+  ['small partitions are copied for leaders that no order makes even', evenBytes, '123', '31, 2x 2 0GB', '2:1'],
+  [
+    'nothing is copied for leaders that only the traffic keeps uneven',
+    evenBytes,
+    '12',
+    '12 9MB/s, 9x 21 1MB/s, 2x 2 0GB',
+    '',
+  ],
+  ['nothing is copied for traffic that another leader can take', aims.evenTraffic, '12', '2, 21 2MB/s, 2 2MB/s', ''],
+  ['a plan for traffic has only copies', aims.evenTraffic, '12', '2x 2 5MB/s, 21', '0:1'],
+  ['a plan for traffic starts from leaders in rotation', aims.evenTraffic, '12', '21, 2x 2 3MB/s', '1:1'],
+  ['a plan for traffic starts from replicas in order', aims.evenTraffic, '1234', '3x 43 3MB/s', '0:14'],
+  ['a cordoned broker gives its busy replicas', withFirstCordoned, '12', '2x 1 1MB/s', '0:2'],
+  ['a cordoned broker is not taken for a leader', withFirstCordoned, '12', '2 5MB/s, 3x 21 5MB/s', ''],
+  [
+    'no copy is made that the current leaders do not need',
+    withFirstCordoned,
+    '1234',
+    '31 2MB/s, 5x 12 0.05MB/s, 32 1MB/s',
+    '',
+  ],
+  [
+    'a moving partition keeps its leader in a plan for traffic',
+    withFirstCordoned,
+    '123',
+    '12 1MB/s, 13, 13, 1, 3x 321 5MB/s moving',
+    '',
+  ],
+] as const)
+  test(rule, () => assert.equal(textOf(plan(smallCluster(brokers, rows))), moves))
+
+test('all topics of a plan advance at the same pace', () => {
+  const moves = evenBytes(smallCluster('12', '8x 1 a, 4x 1 b'))
+  assert.equal(moves.map(({ topic }) => topic).join(''), 'abaaba')
 })

@@ -302,6 +302,54 @@ test('leaders change at most every five minutes', () => {
   }
 })
 
+test('a plan without a change of leaders does not delay the next change', () => {
+  const { at } = planned({ brokers: '12', rows: ['12', '21'] })
+  assert.equal(textOf(at(50_000, { rows: ['12', '21', '12', '12'] }).status.next), '0:21')
+})
+
+test('changes of leaders and copies take turns, and leaders go first', () => {
+  const { at, next } = planned({ brokers: '123', rows: ['12', '12', '12'] })
+  at(21_000)
+  assert.equal(next, '0:21')
+  assert.match(textOf(at(320_000).status.next), /3/)
+})
+
+const HOUR_MS = 60 * MINUTE_MS
+const SKEWED_TRAFFIC = { brokers: '12', rows: ['1', '1', '2', '2'], bytesIn: [1e6, 1e6] }
+
+test('replicas are copied for traffic only when it has been observed for an hour', () => {
+  const nextAt = (nowMs: number) => textOf(planned(SKEWED_TRAFFIC).at(nowMs).status.next)
+  assert.deepEqual([nextAt(HOUR_MS - 1), nextAt(HOUR_MS)], ['', '0:2 3:1'])
+})
+
+test('a partition that has been copied for bytes or traffic is not chosen again that day', () => {
+  for (const [cluster, second] of [
+    [UNEVEN, '1:2'],
+    [SKEWED_TRAFFIC, '1:2 2:1'],
+  ] as const) {
+    const at = policyOf(cluster)
+    at(0)
+    at(HOUR_MS)
+    assert.match(textOf(at(HOUR_MS + 1_000).start), /^0:2/)
+    assert.equal(textOf(at(2 * HOUR_MS).status.next), second)
+  }
+})
+
+test('the replicas of a cordoned broker cause no copies for a count', () => {
+  const rows = ['1', '2', '3', ...Array<Row>(6).fill(['3', { bytes: 0 }])]
+  assert.equal(planned({ brokers: '123', rows, of: { 3: { freeBytes: NO_CAPACITY } } }).next, '')
+})
+
+test('an idle status names an uneven count, or a topic that misses a broker', () => {
+  const reasonOf = (rows: readonly Row[]) => planned({ brokers: '12', rows }).at(21_000).status.message
+  assert.match(
+    reasonOf([['1', { bytes: 4 * GB }], '2', '2', '2', '2']),
+    /although broker 1 has 40% of the mean of 2.5 replicas/,
+  )
+  const apart = [...Array<Row>(4).fill('1'), ...Array<Row>(4).fill(['2', { topic: 'u' }])]
+  assert.match(reasonOf(apart), /are even, but broker 2 has no replica of topic "t"/)
+})
+
 test('an absent broker is awaited, and then its replicas are recreated although moves of other aims take all places', () => {
   const running = Array.from({ length: 20 }, (_, i) => `${i + 1}:1>2`)
   const at = policyOf({ brokers: '1234', rows: ['19', ...Array(20).fill('2')], running })

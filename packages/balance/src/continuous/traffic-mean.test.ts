@@ -51,3 +51,31 @@ test("the steady mean ignores small changes of a partition's traffic, until they
   })
   assert.deepEqual(means, [100, 100, 100, 100, 125, 0])
 })
+
+const HOUR_MS = 3_600_000
+
+test("the day's mean advances every three hours, and a sample counts for one day at most", () => {
+  const daily = new DailyTraffic()
+  const after = (bytes: number, hours: number) => {
+    daily.add(sampleOf(bytes), hours * HOUR_MS)
+    return [Math.round(daily.mean().get('t-0')!.bytesIn), daily.ageMs / HOUR_MS]
+  }
+  assert.deepEqual(after(800, 48), [800, 24])
+  assert.deepEqual(after(0, 2), [800, 26])
+  assert.deepEqual(after(0, 1), [700, 27])
+  assert.deepEqual(after(0, 7), [500, 34])
+})
+
+test('the steady mean follows every change on the first day, and later one of over a fifth in any measure', () => {
+  const steadyAfter = (hours: number, changes: object) => {
+    const daily = new DailyTraffic()
+    daily.add(sampleOf(100), hours * HOUR_MS)
+    daily.steadyMean()
+    daily.add(new Map([['t-0', { ...sampleOf(100).get('t-0')!, ...changes }]]), hours * HOUR_MS)
+    return Object.values(daily.steadyMean().get('t-0')!).join()
+  }
+  assert.equal(steadyAfter(3, { bytesIn: 110 }), '105,200,300')
+  assert.equal(steadyAfter(24, { bytesIn: 120, bytesOut: 160 }), '100,200,300')
+  assert.equal(steadyAfter(24, { bytesOut: 159 }), '100,159,300')
+  assert.equal(steadyAfter(24, { requests: 361 }), '100,200,361')
+})
