@@ -68,7 +68,8 @@ export async function resendStep(
       }
       await step.commit()
     }
-    await (dryRun ? send() : auditResend(send(), { ...context, topics: step.targets })).catch(failure)
+    const sending = dryRun ? send() : auditResend(send(), { ...context, topics: step.targets })
+    await sending.catch((error: Error) => failure(error, step))
     return {
       ...step.counts,
       targets: Array.from(step.targets, ([name, records]) => ({ topic: step.shown(name), records })),
@@ -110,6 +111,7 @@ class Step implements AsyncDisposable {
     if (route === null) return void this.counts.withoutOrigin++
     const isHome = route.isReturn || route.topic === topic
     if (found.transaction !== undefined || (!isHome && (await this.#isMasked(found)))) return void this.counts.leftOut++
+    if (route.isReturn) await this.#noteHidden(found)
     const replay = this.#replays.get(route.id) ?? (await Replay.open(client, { ...this.#options, id: route.id }))
     this.#replays.set(route.id, replay)
     if (replay.has(found)) {
@@ -117,7 +119,6 @@ class Step implements AsyncDisposable {
       if (!again) return
     }
     this.counts.sent++
-    if (route.isReturn) await this.#noteHidden(found)
     if (route.group !== null) this.groups.add(route.group)
     this.targets.set(route.topic, (this.targets.get(route.topic) ?? 0) + 1)
     const { partition: _, ...byKey } = route.record
@@ -134,6 +135,10 @@ class Step implements AsyncDisposable {
 
   shown(name: string): string {
     return this.#hidden.has(name) ? MASK_TEXT : name
+  }
+
+  reveals(text: string): boolean {
+    return this.#hidden.values().some((name) => text.includes(name))
   }
 
   async #noteHidden(letter: ReadRecord): Promise<void> {
@@ -173,10 +178,14 @@ export async function resendEdited(
   })
 }
 
-function failure(error: Error): never {
-  if (!(error instanceof RejectedRecordError)) throw error
-  const { status, code } = httpErrorOf(error.cause)
+function failure(error: Error, step: Step): never {
+  const isRejected = error instanceof RejectedRecordError
+  const isMasked = step.reveals(error.message)
+  if (!isRejected && !isMasked) throw error
+  const { status, code } = httpErrorOf(isRejected ? error.cause : error)
+  const reason = isMasked ? `A dead letter cannot return to its masked origin: ${code ?? status}` : error.message
   // A page that translates the code keeps the second line.
-  const message = `${error.message}.\nThe resend stops at partition ${error.partition}, offset ${error.offset}`
+  const place = isRejected ? `\nThe resend stops at partition ${error.partition}, offset ${error.offset}` : ''
+  const message = `${reason}.${place}`
   throw new HttpError(status, message, { cause: error, ...(code !== null && { code }) })
 }
