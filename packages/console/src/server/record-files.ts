@@ -53,7 +53,6 @@ export function fileFormatOf(query: URLSearchParams): FileFormat {
 async function masked(record: ReadRecord, reader: RecordReader): Promise<ReadRecord> {
   if (reader.masks === null) return record
   await reader.loading(filtered(record), record.topic)
-  reader.requireSchemas(filtered(record), record.topic)
   const shown = reader.searched(filtered(record), record.topic)
   return { ...record, key: shown.key(), value: shown.value(), headers: shown.headers() }
 }

@@ -79,7 +79,6 @@ async function* matchesIn(
       const whole = filtered(record)
       const loading = reader.loading(whole, topic)
       if (loading !== null) await loading
-      reader.requireSchemas(whole, topic)
       if (!filter.matches(reader.searched(whole, topic))) continue
     }
     yield { partition: record.partition, start, end, record: { ...record, ...transaction } }

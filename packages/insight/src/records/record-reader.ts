@@ -161,18 +161,6 @@ export class RecordReader {
     return this.#schemas.known(path, subject) === undefined ? this.#schemas.load(path, subject) : null
   }
 
-  /** Throws SchemaRegistryError if only a failure of the registry prevents decoding. Call `loading` first. */
-  requireSchemas(record: FilteredRecord, topic: string): void {
-    if (!this.#schemas.isRegistryFailing) return
-    const headers = schemaHeaders(record)
-    for (const part of ['key', 'value'] as const) {
-      const bytes = record[part]()
-      const decoded = bytes === null ? null : this.#decoded(bytes, { topic, part, headers })
-      if (decoded !== null && 'reason' in decoded && decoded.reasonCode.startsWith('registry-'))
-        throw new SchemaRegistryError(`Cannot decode the records of "${topic}". ${decoded.reason}`, 'away')
-    }
-  }
-
   /**
    * Whether these uncompressed records are displayed verbatim, so that their raw bytes can be searched. If not, each
    * record is examined.
@@ -187,7 +175,10 @@ export class RecordReader {
     return true
   }
 
-  /** Returns the record with the texts that a search must compare. The schemas must be loaded. */
+  /**
+   * Returns the record with the texts that a search must compare. Call `loading` first. Reading its key or value throws
+   * SchemaRegistryError if only a failure of the registry prevents decoding that part.
+   */
   searched(record: FilteredRecord, topic: string): FilteredRecord {
     const [key, value] = [record.key(), record.value()]
     const isPlain = (bytes: Buffer | null): boolean => bytes === null || bytes.length === 0 || !isEncoded(bytes, 0)
@@ -198,14 +189,20 @@ export class RecordReader {
     const ownValue = this.#searched(value, { ...origin, part: 'value', isNamed: this.#isNamedBy(key, origin) })
     const headers = (): ReturnType<FilteredRecord['headers']> =>
       record.headers().map((header) => ({ key: header.key, value: this.#searchedHeader(header) }))
-    return { key: () => ownKey, value: () => ownValue, headerCount: record.headerCount, headers }
+    return { key: ownKey, value: ownValue, headerCount: record.headerCount, headers }
   }
 
-  #searched(bytes: Buffer | null, { topic, part, headers, isNamed = false }: Shown): Buffer | null {
-    if (bytes === null) return null
+  #searched(bytes: Buffer | null, { topic, part, headers, isNamed = false }: Shown): () => Buffer | null {
+    if (bytes === null) return () => null
     const decoded = this.#decoded(bytes, { topic, part, headers })
-    if (this.#masks !== null) return Buffer.from(this.#masked(bytes, decoded, { part, isNamed }).text)
-    return decoded !== null && 'text' in decoded ? Buffer.from(decoded.text) : bytes
+    const isFailure = decoded !== null && 'reason' in decoded && decoded.reasonCode.startsWith('registry-')
+    if (isFailure && this.#schemas.isRegistryFailing)
+      return () => {
+        throw new SchemaRegistryError(`Cannot decode the records of "${topic}". ${decoded.reason}`, 'away')
+      }
+    const shown = this.#masks === null ? decoded : this.#masked(bytes, decoded, { part, isNamed })
+    const text = shown !== null && 'text' in shown ? Buffer.from(shown.text) : bytes
+    return () => text
   }
 
   #searchedHeader({ key, value }: { readonly key: string; readonly value: Buffer | null }): Buffer | null {

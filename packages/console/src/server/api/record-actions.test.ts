@@ -174,7 +174,7 @@ test('a cancelled download breaks off and cannot be repeated, and a failed one s
 
 /** Fills the topic with a record that has a schema, and opens a console whose registry fails. */
 async function withoutRegistry(topic: string, settings = {}): Promise<TestConsole> {
-  await fill(topic, [{ partition: 0, value: Buffer.from([0, 0, 0, 0, 1, 34]) }])
+  await fill(topic, [{ partition: 0, key: '17', value: Buffer.from([0, 0, 0, 0, 1, 34]) }])
   const registry = stack.use(createServer((_, response) => response.writeHead(503).end('{}')).listen(0, '127.0.0.1'))
   await once(registry, 'listening')
   const url = `http://127.0.0.1:${(registry.address() as AddressInfo).port}`
@@ -196,11 +196,22 @@ test('a failing registry fails the downloads and resends that need it, and no ot
   assert.match(await file('plain', 'field=n=1', failing), /"k1"/)
 })
 
-test('a list does not claim that nothing matches while the registry fails', async (t) => {
+test('a list that needs a failing registry ends with its error, and can continue at the same record', async () => {
   const failing = await withoutRegistry('avro-listed')
-  const last = (await failing.lines<RecordLine>('/topics/avro-listed/records?field=id=17')).at(-1)
-  t.todo('A search in the console misses records while the schema registry is unavailable')
-  assert.equal(last?.type === 'end' && last.reason, 'error')
+  for (const query of ['field=id=17', 'search=k', 'value=k&from=oldest']) {
+    const last = (await failing.lines<RecordLine>(`/topics/avro-listed/records?${query}`)).at(-1)!
+    assert.ok(last.type === 'end' && last.reason === 'error', query)
+    assert.match(last.message!, /Cannot decode the records of .*avro-listed.*503/)
+    assert.match(last.cursor!, /^[no]_0\.0\.1$/)
+  }
+})
+
+test('a list that needs no schema finds its records while the registry fails', async () => {
+  const failing = await withoutRegistry('avro-keyed')
+  for (const [query, count] of Object.entries({ '': 1, 'exactKey=17': 1, 'key=18': 0, 'header=trace': 0 })) {
+    const last = (await failing.lines<RecordLine>(`/topics/avro-keyed/records?${query}`)).at(-1)!
+    assert.deepEqual(last.type === 'end' && [last.reason, last.found], ['complete', count], query)
+  }
 })
 
 test('a resend proceeds in steps, and repeats nothing when it starts over, overlaps another, or runs twice at once', async () => {
@@ -285,7 +296,7 @@ test('a resend names the dead letter at which it stops', async () => {
   await assert.rejects(plan('orphans', '', {}), /404.*gone-1.* does not exist.*partition 0, offset 0/)
 })
 
-test('the plan of a resend does not name an origin whose headers are masked', async () => {
+test('neither the plan of a resend nor its error names an origin whose headers are masked', async () => {
   await fill('secret')
   await fill('secret-dlt', [letter('a', { topic: 'secret' })])
   const settings = { 'masked.fields': 'kafka_dlt-original-topic,kafka_dlt-original-consumer-group' }
@@ -294,6 +305,11 @@ test('the plan of a resend does not name an origin whose headers are masked', as
   assert.deepEqual([targets, groups, await valuesOf('secret')], [[{ topic: '•••', records: 1 }], [], ['a']])
   const other = await step('secret-dlt', '', { again: true }, masking)
   assert.deepEqual([other.targets, other.groups], [[{ topic: 'secret', records: 1 }], ['g']])
+  await fill('secret-orphans', [letter('a', { topic: 'merger' })])
+  await assert.rejects(step('secret-orphans', '', {}, hiding), ({ message }: Error) => {
+    assert.match(message, /404.*masked origin: UNKNOWN_TOPIC_OR_PARTITION.*partition 0, offset 0/)
+    return !message.includes('merger')
+  })
 })
 
 test('masked values reach no file and no other topic, but a dead letter returns whole', async () => {
