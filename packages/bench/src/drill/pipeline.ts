@@ -34,6 +34,7 @@ const JOIN_INTERVAL_MS = 15_000
 const MEMBERSHIP_MS = 2.5 * JOIN_INTERVAL_MS
 /** One transaction in this many is aborted after its records have been stored. */
 const ABORT_INTERVAL = 20
+const PLANNED_ABORT = 'This transaction is to be aborted'
 const RETRY_MS = 100
 
 export class Pipeline implements AsyncDisposable {
@@ -135,7 +136,13 @@ export class Pipeline implements AsyncDisposable {
     const expiry = new AbortController()
     const signal = AbortSignal.any([this.#stop.signal, expiry.signal])
     systemTimers.after(MEMBERSHIP_MS, () => expiry.abort())
-    await using kafka = new Kafka(this.#options)
+    await using kafka = new Kafka({
+      ...this.#options,
+      // The planned aborts would bury every other warning.
+      onEvent: (event) => {
+        if (event.type === 'warning' && !event.text.endsWith(PLANNED_ABORT)) console.error(event.message)
+      },
+    })
     const producer = await kafka.producer({ transactionalId })
     const consumer = await kafka.consumer({
       group: 'copiers',
@@ -148,7 +155,7 @@ export class Pipeline implements AsyncDisposable {
         const sendTo = (topic: string) =>
           batch.records().map(({ partition, key, value }) => transaction.send(topic, { partition, key, value }))
         await Promise.all([...sendTo('copies'), ...sendTo('latest'), transaction.sendOffsets(context)])
-        if (++this.#transactions % ABORT_INTERVAL === 0) throw new Error('This transaction is to be aborted')
+        if (++this.#transactions % ABORT_INTERVAL === 0) throw new Error(PLANNED_ABORT)
       })
     // The next call delivers the batch of a failed transaction again.
     while (!signal.aborted) await consumer.forEachBatch(copyBatch, { signal }).catch(() => systemTimers.sleep(RETRY_MS))
