@@ -16,6 +16,8 @@ export interface Setup {
   readonly sources: Readonly<Record<string, string>>
   /** Whether a test fails if it starts a process or connects to another host, as a mutant could make it do. */
   readonly isHermetic: boolean
+  /** The id of a mutant that is switched on for the modules that the process itself loads. */
+  readonly mutantAtLoad?: string | undefined
 }
 
 export interface Step {
@@ -54,7 +56,8 @@ const TIMED_OUT = Symbol('timed out')
 const loaded = new Map<string, readonly CollectedTest[]>()
 let failStep: (error: unknown) => void = () => {}
 
-async function prepare({ root, sources, isHermetic }: Setup): Promise<void> {
+async function prepare({ root, sources, isHermetic, mutantAtLoad = '' }: Setup): Promise<void> {
+  instrumentation.activeMutant = mutantAtLoad
   Reflect.set(globalThis, '__stryker__', instrumentation)
   for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, (error) => failStep(error))
   if (isHermetic) forbidExternalAccess((error) => failStep(error))

@@ -18,7 +18,7 @@ export interface Trial extends Mutant {
   readonly verdict: Verdict
 }
 
-export interface TrialOptions extends Setup {
+export interface TrialOptions extends Omit<Setup, 'mutantAtLoad'> {
   /** Returns the test files of a mutated file, the nearest first. */
   readonly testsOf: (path: string) => readonly string[]
   readonly jobs: number
@@ -209,7 +209,7 @@ class TrialProcess {
       detached: true,
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     })
-    child.send({ root, sources, isHermetic } satisfies Setup, () => {})
+    child.send({ root, sources, isHermetic, mutantAtLoad: this.#mutantAtLoad } satisfies Setup, () => {})
     return child
   }
 }
