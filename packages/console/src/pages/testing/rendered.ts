@@ -44,7 +44,7 @@ export async function rendered(t: TestContext, part: ComponentChild, options: Pa
   Object.assign(HTMLElement.prototype, { showModal() {} })
   Object.assign(globalThis, globals)
   t.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: NOW_MS })
-  t.mock.method(globalThis, 'fetch', async (url: URL, { body }: RequestInit) => {
+  const fetched = t.mock.method(globalThis, 'fetch', async (url: URL, { body }: RequestInit) => {
     const path = url.href.replace('http://console/api/v1/', '')
     requested.push(path)
     if (typeof body === 'string') sent.push({ path, body: JSON.parse(body) })
@@ -73,6 +73,7 @@ export async function rendered(t: TestContext, part: ComponentChild, options: Pa
   const close = (): void => {
     void act(() => render(null, document.body))
     t.mock.timers.reset()
+    fetched.mock.restore()
     for (const name of Object.keys(globals)) Reflect.deleteProperty(globalThis, name)
   }
   t.after(() => (globalThis.document === document ? close() : undefined))
