@@ -46,7 +46,8 @@ export class TestProvider {
 
 /** Starts a local endpoint that never has keys, and returns the settings of a broker that loads its keys from there. */
 export async function providerWithoutKeys() {
-  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond: () => ({ status: 404 }) })
+  const respond = () => ({ status: 404, contentType: 'text/plain', body: 'no keys' })
+  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond })
   const settings = {
     'sasl.enabled.mechanisms': 'OAUTHBEARER',
     'sasl.oauthbearer.jwks.endpoint.url': `http://127.0.0.1:${server.port}/keys`,
