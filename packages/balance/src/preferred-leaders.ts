@@ -18,8 +18,8 @@ const PASSES_MAX = 10
 export function evenLeaders(placement: Placement): void {
   const leading = new PreferredLeaders(placement)
   // Each chain of leader transfers starts at a broker that leads too many partitions, or ends at one that leads too
-  // few, and takes no broker beyond its bounds. So this terminates.
-  while (leading.transferOne());
+  // few.
+  for (let steps = placement.count; steps > 0 && leading.transferOne(); steps--);
   for (const topic of placement.topics.values()) if (topic.isMajor) leading.spread(topic)
 }
 
