@@ -57,6 +57,7 @@ test('an etcd that is no member of the cluster is not restarted', async () => {
   await site.prod.addHosts('kafka4', {})
   const added = site.boot('kafka4')
   await site.install('kafka4')
+  assert.equal(await restartsOf(site, {}, 'kafka4'), '')
   await rotationOf(site).take(1)
   added.services.etcd.isRunning = true
   added.files.set(WAL, '7')

@@ -79,6 +79,23 @@ test(
 )
 
 test(
+  'two restores of a backup can run at the same time, even if the names of their links end alike',
+  withSite(async (site) => {
+    await site.fill('a')
+    await site.backUp()
+    const other = await site.otherCluster()
+    const requests = Array.from({ length: 17 }, (_, index) => ({ topic: ['a'], as: `copy${index}` }))
+    const plans = await Array.fromAsync(requests, async (request) => ({ request, ...(await site.plan(request)) }))
+    const alike = Map.groupBy(plans, ({ link }) => link!.name.at(-1)).values()
+    const [first, second] = alike.find(({ length }) => length > 1)!.map(({ request }) => request)
+    const listen = { host: 'operator', port: 1 }
+    await site.restore(first, { hook: before('CreateTopics', 1, () => other.restore({ ...second, listen })) })
+    const values = await site.values('a')
+    assert.deepEqual([await site.values(first!.as), await other.values(second!.as)], [values, values])
+  }),
+)
+
+test(
   'only another restore can run at the same time, and a mirror of another link is named',
   withSite(async (site) => {
     await site.fill('a')
