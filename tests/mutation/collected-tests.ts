@@ -83,10 +83,12 @@ async function runWithHooks(body: Body, { before, afterEach }: Hooks): Promise<v
 
 async function run(body: Body): Promise<void> {
   const cleanups: (() => unknown)[] = []
+  const ended = new AbortController()
   let isTodo = false
   try {
     await body({
       mock,
+      signal: ended.signal,
       after: (cleanup: () => unknown) => cleanups.push(cleanup),
       todo: () => (isTodo = true),
       diagnostic: () => {},
@@ -95,6 +97,7 @@ async function run(body: Body): Promise<void> {
   } catch (error) {
     if (!isTodo) throw error
   } finally {
+    ended.abort()
     mock.reset()
     // Node restores the oldest mock first, so a method that was mocked twice would keep its first mock in later tests.
     for (const one of methodMocks.splice(0).reverse()) one.mock.restore()
