@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics } from '@ottla/client/admin'
-import { UnsupportedVersionError } from '@ottla/client/errors'
+import { ConnectionClosedError, UnsupportedVersionError } from '@ottla/client/errors'
 import { FIRST, onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
 import { errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
@@ -52,6 +52,8 @@ test(
     const removed = (removedAgeMs: number) => ({ removedBrokerId: 7, removedAgeMs })
     assert.deepEqual(await outcome(removed(9_000), removed(4_000)), [4, '7 removed 4'])
     assert.deepEqual(await outcome({ uptimeMs: 5_000, evictedAgeMs: 2_000 }, {}), [2, '1 evicted 2', '1 started 5'])
+    const atOnce = { uptimeMs: 5_000, removedBrokerId: 0, removedAgeMs: 5_000 }
+    assert.deepEqual(await outcome({}, atOnce), [5, '0 removed 5', '2 started 5'])
     assert.deepEqual(await outcome({ uptimeMs: 0 }, broken), [null, '2 no-response null', '1 started 0'])
     assert.deepEqual(await outcome(broken, tooOld), [null, '1 no-response null', '2 unsupported null'])
     await cluster.stopSecond()
@@ -119,6 +121,23 @@ test(
 )
 
 test(
+  'does not look for the address of a stopped broker',
+  onTwoBrokers(async ({ client, faults, stopSecond }) => {
+    await stopSecond()
+    await client.metadata.refresh()
+    const known = client.connections.brokers as Map<number, unknown>
+    known.delete(2)
+    let refreshCount = 0
+    faults.on(Metadata, (_, send) => {
+      refreshCount++
+      return send()
+    })
+    await listClients(client)
+    assert.equal(refreshCount, 0)
+  }),
+)
+
+test(
   'an abort ends each request at once',
   onTwoBrokers(async ({ client, faults }) => {
     for (const api of [DescribeCluster, DescribeClients, Metadata]) {
@@ -133,6 +152,19 @@ test(
       })
       await assert.rejects(listClients(client, { topic: 'idle', signal: stop.signal }), /stopped/)
       assert.equal(answerCount, 0, api.name)
+    }
+  }),
+)
+
+test(
+  'a lost connection is no error and leaves no gap',
+  onTwoBrokers(async ({ client, faults }) => {
+    await createTopics(client, [{ name: 'idle', assignments: [[1]] }])
+    for (const api of [DescribeCluster, DescribeClients, Metadata]) {
+      let attemptCount = 0
+      faults.clear()
+      faults.on(api, (_, send) => (attemptCount++ === 0 ? Promise.reject(new ConnectionClosedError('lost')) : send()))
+      assert.notEqual((await listClients(client, { topic: 'idle' })).completeSinceMs, null, api.name)
     }
   }),
 )
