@@ -188,3 +188,34 @@ test('a full table drops the row whose last event is the oldest, and says when t
   }
   assert.deepEqual([rows('g'), rows('h'), history.table.evictedMs], [['2 member-joined a'], [], times[1]])
 })
+
+test('a burst goes on after a pause of exactly ten seconds', async () => {
+  const { clock, logger, record, rows } = open()
+  for (const clientId of ['a', 'b', 'c']) {
+    record('member-joined', clientId)
+    await clock.run(10_000)
+  }
+  assert.deepEqual([rows(), logger.lines.length], [['3 member-joined a,b,c'], 1])
+})
+
+test('events of one instant are all counted, also if they need a summary', () => {
+  const { record, rows } = open()
+  for (let i = 0; i < 20; i++) record('offsets-reset', 'tool', { partitions: [{ topic: 't', toOffset: i }] })
+  assert.deepEqual(rows().sort(), [...Array(5).fill('1 offsets-reset tool'), '15 offsets-reset'])
+})
+
+test('a flood of leaves or of new producers suppresses no failure in the log', () => {
+  for (const cause of ['member-left', 'producer-replaced'] as const) {
+    const { logger, record } = open()
+    for (let i = 0; i < 1_000; i++) record(cause, 'x', { name: `flood ${i}` })
+    record('commit-rejected', 'a')
+    assert.equal(logger.lines.at(-1)!.fields['event'], 'group.commit-rejected', cause)
+  }
+})
+
+test('a log line names no user if no request has caused the event, and keeps empty names empty', () => {
+  const { logger, record } = open()
+  record('offsets-expired', '', { principal: undefined, partitions: [{ topic: '', partition: 0 }] })
+  const expected = { event: 'group.offsets-expired', group: 'g', clientId: '', client: 'h', partitions: ':0' }
+  assert.deepEqual(logger.lines[0]!.fields, expected)
+})

@@ -21,7 +21,8 @@ function open(groups: readonly string[]) {
   const events: CoordinatorEvent[] = []
   const sent: number[] = []
   const topicsByName = new Map([['__consumer_offsets', { partitions: [{ leader: 1 }, { leader: 2 }, { leader: 2 }] }]])
-  const send = async (_: number, __: unknown, { fetches }: { fetches: unknown[] }) => {
+  const send = async (id: number, _: unknown, { fetches }: { fetches: unknown[] }) => {
+    assert.equal(id, 2)
     sent.push(fetches.length)
     await time.sleep(1_000)
     throw new Error('no response')
@@ -37,7 +38,7 @@ function open(groups: readonly string[]) {
     lines: { send } as never,
     events: { record: (event) => events.push(event) },
   })
-  return { time, reports, events, sent }
+  return { time, reports, events, sent, topicsByName }
 }
 
 test('of the groups that share a client, only those that fit the fetch best get the event', () => {
@@ -69,9 +70,29 @@ test('the partitions of a response share an event, and a silent broker gets one 
   await time.run(1)
   assert.equal(events[0]!.offsets, 79)
   assert.deepEqual(takeEvents({ events }), ['records-missed c t:0=10>50 t:1=11>50'])
+  reports.report(fetchOf(10))
+  await time.run(1)
+  assert.deepEqual(sent, [2])
   for (let i = 0; i < 1_500; i++) reports.report(fetchOf(10))
   await time.run(5_000)
   reports.report(fetchOf(10))
   await time.run(1)
-  assert.deepEqual([sent, events.length], [[2, 1_000, 1], 2])
+  assert.deepEqual([sent, events.length], [[2, 1_000, 1], 3])
+})
+
+test('fetches before the start and beyond the end of a log are separate events of their client', () => {
+  const { reports, events } = open(['-1'])
+  reports.receive([fetchOf(10), fetchOf(200, 1), fetchOf(20, 2)])
+  assert.deepEqual(
+    events.map(({ cause, offsets, client }) => `${cause} ${offsets} ${client!.clientHost}`),
+    ['records-missed 70 /h', 'offset-beyond-end 100 /h'],
+  )
+})
+
+test('nothing is reported before the cluster has had a group', async () => {
+  const { time, reports, events, sent, topicsByName } = open(['10'])
+  topicsByName.clear()
+  reports.report(fetchOf(10))
+  await time.run(1)
+  assert.deepEqual([sent, events], [[], []])
 })

@@ -22,6 +22,7 @@ const TOOL = { memberId: '', generationIdOrMemberEpoch: -1 }
 
 const CASES: [api: string, request: object, reply: object, events: string][] = [
   ['OffsetCommit', {}, partitions('NONE'), ''],
+  ['OffsetCommit', {}, { topics: [{ name: 't' }] }, ''],
   ['OffsetCommit', {}, partitions('NOT_COORDINATOR'), ''],
   ['OffsetCommit', {}, partitions('GROUP_AUTHORIZATION_FAILED'), ''],
   ['OffsetCommit', {}, partitions('UNKNOWN_MEMBER_ID'), 'commit-rejected g UNKNOWN_MEMBER_ID'],
@@ -66,6 +67,7 @@ const CASES: [api: string, request: object, reply: object, events: string][] = [
     },
     'offsets-deleted g t',
   ],
+  ['DeleteShareGroupOffsets', {}, { responses: [{ topicName: 'u', errorCode: 3 }] }, ''],
   [
     'DeleteGroups',
     {},
