@@ -14,6 +14,8 @@ const AVRO = { schema: '"int"' }
 
 /** Returns a function that encodes a value with this schema, and gives the bytes after the schema id in hex. */
 async function encoderOf(t: TestContext, registered: object, options: Partial<EncodingOptions> = {}) {
+  // A second mock of the same method would outlive the test.
+  t.mock.restoreAll()
   t.mock.method(RegistryConnection.prototype, 'requestObject', async () => ({ id: 7, ...registered }))
   const context = { clock: systemClock, signal: new AbortController().signal } as CommandContext
   const given = { bootstrap: '127.0.0.1:0', registry: 'http://127.0.0.1:0', schema: 'latest', ...options }

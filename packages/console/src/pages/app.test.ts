@@ -7,6 +7,7 @@ import { english as T } from './texts-en.ts'
 
 test('the menu leads to the clients, unless the user may not see them and is on another page', async (t) => {
   t.mock.getter(navigator, 'languages', () => ['en'])
+  t.mock.getter(globalThis, 'localStorage', () => ({ getItem: () => null }))
   for (const [path, hidden, title, links] of [
     ['clients', [], 'Clients', ['Clients']],
     ['clients', ['brokers'], 'Clients', ['Clients']],
