@@ -137,3 +137,7 @@ test("a client that only commits is omitted, and one without a topic is omitted 
   const ids = (topic?: string) => mergeClients(entries, topic).map(({ clientId }) => clientId)
   assert.deepEqual([ids(), ids('t')], [['denied', 'reader'], ['reader']])
 })
+
+test('a client whose connections were never closed as idle has no time of such a closure', () => {
+  assert.equal(one(on(1), on(2)).closedIdleMs, undefined)
+})
