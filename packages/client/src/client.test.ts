@@ -9,21 +9,21 @@ import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { type ClientOptions, openClient } from './client.ts'
 import { fakeCluster } from './testing/fake-broker.ts'
 
-/** A broker that accepts every login. `logins` has the first message of each. */
+/** A broker that accepts every authentication. `messages` has the first message of each. */
 async function withSasl() {
   const cluster = await fakeCluster()
   const { time, broker, ports } = cluster
-  const logins: string[] = []
+  const messages: string[] = []
   const warnings: string[] = []
   broker.on(SaslHandshake, ({ mechanism }) => ({ errorCode: 0, mechanisms: [mechanism] }))
   broker.on(SaslAuthenticate, ({ authBytes }) => {
-    logins.push(`${authBytes}`)
+    messages.push(`${authBytes}`)
     return { errorCode: 0, errorMessage: null, authBytes: Buffer.alloc(0), sessionLifetimeMs: 0 }
   })
   const onEvent: ClientOptions['onEvent'] = (event) => void (event.type === 'warning' && warnings.push(event.message))
   const open = (options: ClientOptions) =>
     time.until(openClient({ bootstrap: 'broker:9092', ports, onEvent, ...options }), { withinMs: 60_000 })
-  return { ...cluster, logins, warnings, open }
+  return { ...cluster, messages, warnings, open }
 }
 
 const mechanism = 'oauthbearer'
@@ -36,10 +36,10 @@ test('a client logs in with a password, a token and its extensions, or a mechani
     [{ sasl: { mechanism, token: () => 't' }, retriesToken: false }, 'n,,\x01auth=Bearer t\x01\x01'],
     [{ customSasl: { mechanism: 'own', authenticate: async ({ send }) => void (await send(Buffer.from('c'))) } }, 'c'],
   ]
-  for (const [options, login] of cases) {
-    const { open, logins } = await withSasl()
+  for (const [options, first] of cases) {
+    const { open, messages } = await withSasl()
     await using _ = await open(options)
-    assert.equal(logins[0], login)
+    assert.equal(messages[0], first)
   }
 })
 

@@ -196,7 +196,7 @@ test('a rejected password is tried for two seconds, unless the command is interr
   assert.equal(site.nowMs - startMs, 2_000)
 })
 
-test('the brokers are asked with SCRAM, and the reason why admin cannot read their settings is told', async () => {
+test('the brokers are asked with SCRAM, and the reason why admin cannot read their settings is reported', async () => {
   const site = await siteWith([], POSTGRES)
   const askBroker: AskBroker = async (_, { login }) =>
     login.username === 'admin' ? { type: 'unreachable', reason: `no ${login.mechanism}` } : view()

@@ -28,7 +28,7 @@ test('a run takes no id that has a tombstone', async () => {
   assert.equal((await copyLogs(bucket.open(), LOG)).backup.id, SECOND)
 })
 
-test('a run does not begin while it cannot tell whether the store honors conditions', async () => {
+test('a run does not begin while it is unknown whether the store honors conditions', async () => {
   const bucket = new MemoryBucket()
   const put: ObjectStore['put'] = (...values) => bucket.store.put(...values).catch(failing('unavailable'))
   await assert.rejects(bucket.openWith({ put }).beginWriting(0), { failure: 'unavailable' })

@@ -19,7 +19,7 @@ import type { PlannedTopic } from './topic-plan.ts'
 /** The source of a setting in DescribeConfigs, if the topic overrides it. */
 const TOPIC_SOURCE = 1
 
-test('the name of a link tells the backup, and differs with the topics, --as and --until, but not with the time', () => {
+test('the name of a link identifies the backup, and differs with the topics, --as and --until, but not with the time', () => {
   const backup = new StoredBackups().add({ a: '', b: '' })
   const [a, b] = backup.topics.map((topic) => ({ ...backup, topics: [topic] }))
   const requests = [{}, { as: 'x' }, { as: 'y' }, { untilMs: 1 }]

@@ -38,7 +38,7 @@ for (const [settings, limits] of [
   })
 }
 
-test('the limits of the backup apply if the cluster tells no defaults', () => {
+test('the limits of the backup apply if the cluster reports no defaults', () => {
   const stored = { settings: { 'retention.ms': '5' }, inherited: DEFAULTS } as unknown as TopicBackup
   const segments = [{ path: '', baseOffset: 0, endOffset: 1, bytes: 1, oldestMs: 0 }]
   const topic = { stored, settings: {}, logs: [{ startOffset: 0, endOffset: 1, segments }] }

@@ -214,7 +214,7 @@ for (const method of ['accessed', 'accessedInConsole'] as const) {
     assert.deepEqual(cluster.lines.slice(-2), ['User:ann DeleteTopics topic attempted Failure', 'Gap EVENTS_LOST'])
   })
 
-  test(`a flood of logins displaces no read: ${method}`, async () => {
+  test(`a flood of authentications displaces no read: ${method}`, async () => {
     const cluster = new Cluster()
     const trail = await cluster.start(1, 20_000)
     for (let i = 0; i < 100; i++) trail.login({ ...ANN, principal: `User:${i}` }, { mechanism: 'PLAIN', failure: null })

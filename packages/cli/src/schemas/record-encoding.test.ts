@@ -23,7 +23,7 @@ async function encoderOf(t: TestContext, registered: object, options: Partial<En
   return async (value: string) => ((await encode({ value }, 3)).value as Buffer).toString('hex', 5)
 }
 
-test('a value that cannot be encoded is an error of its line, which tells invalid JSON from a mismatch', async (t) => {
+test('a value that cannot be encoded is an error of its line, which distinguishes invalid JSON from a mismatch', async (t) => {
   const encode = await encoderOf(t, AVRO)
   assert.equal(await encode('1'), '02')
   await assert.rejects(encode('{'), { name: 'InputError', message: /^Line 3: the value is not JSON: / })

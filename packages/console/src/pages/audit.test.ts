@@ -32,7 +32,7 @@ test('the page lists the chosen kind of events, or else the notable ones, with t
   }
 })
 
-test('a Chinese sentence tells a read from a write, and has the full name and the error if there are any', () => {
+test('a Chinese sentence distinguishes a read from a write, and has the full name and the error if there are any', () => {
   const cases: [Partial<AuditEntry>, string][] = [
     [{ activity: 'Read' }, 'ann 已读取主题 a'],
     [{ activity: 'Write', fullName: 'Ann Lee' }, 'ann（Ann Lee） 已写入主题 a'],

@@ -60,7 +60,7 @@ test('an integer or a decimal is exact, or an error', () => {
   assert.deepEqual(points, ['assumed', 'proven'])
 })
 
-test('a number with the other decimal mark is told from text that is no number', () => {
+test('a number with the other decimal mark is distinguished from text that is no number', () => {
   check({ kind: 'number' }, { '1,5': /add --decimal comma/, x: /like -1209\.49/ })
   check({ kind: 'number' }, { '1.5': /not a number with a decimal comma/, x: /like -1209,49/ }, { decimal: 'comma' })
 })

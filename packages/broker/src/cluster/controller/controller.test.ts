@@ -361,7 +361,7 @@ async function withoutLeader(): Promise<ControllerFixture> {
   return broker
 }
 
-test('only the active controller tells what a leaderless partition is waiting for', async () => {
+test('only the active controller reports what a leaderless partition is waiting for', async () => {
   await using broker = await withoutLeader()
   assert.deepEqual(broker.controller.electionOutlooks(), [{ topic: 'a', partition: 0, awaited: [2], dueInMs: -1 }])
   const second = await secondController(broker)
