@@ -206,6 +206,18 @@ test('a list that needs a failing registry ends with its error, and can continue
   }
 })
 
+test('a live view that needs a failing registry ends with its error', async () => {
+  const failing = await withoutRegistry('avro-live')
+  const { body } = await failing.rawRequest('/api/v1/topics/avro-live/records?live=true&field=id=17')
+  const chunks = (body as AsyncIterable<string>)[Symbol.asyncIterator]()
+  const next = async () => JSON.parse(Buffer.from((await chunks.next()).value).toString()) as RecordLine
+  assert.equal((await next()).type, 'progress')
+  await fill('avro-live', [{ value: Buffer.from([0, 0, 0, 0, 1, 34]) }])
+  const line = await next()
+  await chunks.return?.()
+  assert.match(JSON.stringify(line), /"reason":"error".*Cannot decode the records of .*avro-live/)
+})
+
 test('a list that needs no schema finds its records while the registry fails', async () => {
   const failing = await withoutRegistry('avro-keyed')
   for (const [query, count] of Object.entries({ '': 1, 'exactKey=17': 1, 'key=18': 0, 'header=trace': 0 })) {
