@@ -77,9 +77,13 @@ export async function fence(cluster: Cluster, { name, topicId }: PresentTopic): 
 
 /** Lets producers write again. Resolves with false if the topic does not exist any more. */
 export async function liftFence(cluster: Cluster, { name, topicId, settings }: PresentTopic): Promise<boolean> {
-  if ((await presentTopics(cluster, [name])).get(name)?.topicId !== topicId) return false
-  await alterSettings(cluster, { type: 'topic', name }, { [SETTING]: withoutFence(settings)[SETTING] ?? null })
-  return true
+  const present = (await presentTopics(cluster, [name])).get(name)
+  const hasStayed = present?.topicId === topicId
+  // Settings are altered by name, so the fence may have reached a topic that has replaced this one.
+  if (!hasStayed && present?.settings[SETTING] !== CLOSED) return false
+  const own = hasStayed ? withoutFence(settings)[SETTING] : undefined
+  await alterSettings(cluster, { type: 'topic', name }, { [SETTING]: own ?? null })
+  return hasStayed
 }
 
 /** Returns null unless each leader has applied the fence. A later leader is elected after it, and so has it too. */

@@ -109,6 +109,19 @@ test(
 )
 
 test(
+  'a topic that appears just before the fence does not keep it',
+  withSite(async (site) => {
+    await recreated(site)
+    const hook = before('IncrementalAlterConfigs', 1, async () => {
+      await site.deleteTopic('a')
+      await site.createTopic('a', { partitions: 1, configs: { 'retention.ms': '5' } })
+    })
+    await assert.rejects(site.restore({}, { hook }), /created a meanwhile/)
+    assert.deepEqual(await site.settings('a'), { 'retention.ms': '5' })
+  }),
+)
+
+test(
   'a leader that has not applied the fence yet is waited for',
   withSite(async (site) => {
     await recreated(site)
