@@ -1,5 +1,6 @@
 /** The console service, which serves its API under `/api/v1` and its static files at all other paths. */
 import { NodeDisk } from '@ottla/base/disk'
+import { systemClock } from '@ottla/base/time'
 import { fieldsIn, Masks, type SchemasTime } from '@ottla/insight/records'
 import { HttpError, type Service, type ServiceContext } from '@ottla/service'
 import { PageFiles } from './page-files.ts'
@@ -9,14 +10,15 @@ import { SharedChanges } from './server/shared-changes.ts'
 
 export const service: Service = consoleService()
 
-/** Creates the console service. `registryTime` lets tests replace the clock for schema registry timeouts. */
-export function consoleService(registryTime?: SchemasTime): Service {
+/** Creates the console service. `time` lets tests replace the clock of the registry's timeouts and a resend's steps. */
+export function consoleService(time?: SchemasTime): Service {
   return ({ routes, settings, traffic }) => {
     const masks = Masks.of({ hidden: fieldsIn(settings, 'masked.fields'), shown: fieldsIn(settings, 'shown.fields') })
-    const registryOf = registrySource(settings, { masks, time: registryTime })
+    const registryOf = registrySource(settings, { masks, time })
     addApi(routes, {
       registryOf,
       traffic,
+      clock: time?.clock ?? systemClock,
       readOnly: settings.boolean('read.only'),
       changes: new SharedChanges(settings),
     })

@@ -43,7 +43,7 @@ export async function resendStep(
   call: ApiCall,
   context: ApiContext & { readonly dryRun: boolean },
 ): Promise<ResendStep> {
-  const { client, reader, signal, dryRun } = context
+  const { client, clock, reader, signal, dryRun } = context
   const body = objectOf(call.body)
   const [to, cursor] = ['to', 'cursor'].map((name) => (body[name] === undefined ? undefined : textIn(body, name)))
   const { again = false } = body
@@ -55,13 +55,13 @@ export async function resendStep(
   const partitions = ranges.map(({ partition }) => partition)
   return await context.resends.inTurn(topic, async () => {
     await using step = new Step({ ...context, topic, partitions, to, again, keepsPartition })
-    const endMs = client.ports.clock.monotonicMs() + STEP_MS_MAX
+    const endMs = clock.monotonicMs() + STEP_MS_MAX
     let left: typeof ranges = []
     const send = async (): Promise<void> => {
       for await (const match of matchesOf(client, { ...query, ranges, reader, signal })) {
         await step.take(match)
         const isFull = !dryRun && step.counts.sent >= STEP_RECORDS_MAX
-        if (!isFull && client.ports.clock.monotonicMs() < endMs) continue
+        if (!isFull && clock.monotonicMs() < endMs) continue
         const [own, ...later] = ranges.filter(({ partition }) => partition >= match.partition)
         left = [{ ...own!, start: match.end }, ...later]
         break

@@ -22,6 +22,8 @@ interface Sent {
 }
 
 export class TestConsole implements AsyncDisposable {
+  /** This clock stands still, so the schema registry never times out, and a resend's steps end only by their size. */
+  readonly time = new FakeTime()
   readonly #runtime: Promise<ServiceRuntime>
 
   constructor(
@@ -29,11 +31,9 @@ export class TestConsole implements AsyncDisposable {
     { settings = {}, ...given }: Partial<ClusterAddress & Pick<ServiceConfig, 'settings'>> = {},
   ) {
     const cluster = { bootstrap, mechanisms: [], tls: null, shortcuts: [], ...given }
-    // This clock never advances, so the schema registry never times out.
-    const time = new FakeTime()
     const ports = { logger: new MemoryLogger(), traffic: async () => null }
     this.#runtime = ServiceRuntime.open(
-      consoleService({ clock: time, timers: time }),
+      consoleService({ clock: this.time, timers: this.time }),
       { name: 'console', settings, cluster },
       ports,
     )

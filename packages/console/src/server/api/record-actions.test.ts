@@ -252,6 +252,20 @@ test('a resend proceeds in steps, and repeats nothing when it starts over, overl
   assert.equal((await step('source', 'exactKey=k7', { ...to, again: true })).sent, 1)
 })
 
+test('a slow resend ends each step after a second, and its steps send each record once', async (t) => {
+  const records = numbered(6)
+  await fill('slow', records)
+  await fill('slow-copy')
+  await using slow = new TestConsole(bootstrap)
+  let nowMs = 0
+  t.mock.method(slow.time, 'monotonicMs', () => (nowMs += 250))
+  const first = await step('slow', '', { to: 'slow-copy' }, slow)
+  assert.ok(first.sent > 0 && first.sent <= 4, `${first.sent}`)
+  const second = await step('slow', '', { to: 'slow-copy', cursor: first.cursor! })
+  assert.deepEqual([first.sent + second.sent, second.alreadySent, second.cursor], [6, 0, null])
+  assert.deepEqual(await valuesOf('slow-copy'), records.map(({ value }) => value).sort())
+})
+
 test('a resend to its own topic ends at the end that its plan saw, and another partition count goes by key', async () => {
   await fill('loop', numbered(2))
   const { start } = await plan('loop', '', { to: 'loop' })

@@ -1,5 +1,6 @@
 /** The type of an API route, and the context of its handler. */
 import { isObject, type Semaphore } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import type { ClusterMemory } from '@ottla/insight/cluster'
 import { type BeginChanges, type Caller, HttpError, type ServiceContext } from '@ottla/service'
@@ -17,6 +18,7 @@ export interface ApiContext extends CallerRegistry {
   readonly downloads: KnownDownloads
   /** By source topic. Two resends of the same records would abort each other's transactions. */
   readonly resends: Turns
+  readonly clock: Clock
   readonly memory: ClusterMemory
   readonly user: string | null
   readonly signedInAs: string | null

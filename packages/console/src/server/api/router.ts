@@ -67,7 +67,7 @@ export function addApi(
     registryOf,
     changes,
     ...shared
-  }: Pick<ApiContext, 'readOnly' | 'traffic'> & {
+  }: Pick<ApiContext, 'readOnly' | 'traffic' | 'clock'> & {
     readonly registryOf: RegistrySource
     readonly changes: SharedChanges
   },
