@@ -134,6 +134,8 @@ test('requires the brokers option, and rejects alternative option names', () => 
   )
   assert.throws(() => new Kafka({ clientId: 'a' } as unknown as KafkaOptions), /brokers: \['HOST:PORT'\]/)
   assert.throws(() => new Kafka({ brokers: [] }), /at least one bootstrap broker/)
+  for (const none of [undefined, null])
+    assert.throws(() => new Kafka(none as never), /^TypeError: Kafka needs an object with its options$/)
 })
 
 test('a client can be configured to wait for brokers that are still starting', async () => {

@@ -169,6 +169,7 @@ const SYNONYMS: ReadonlyMap<string, readonly unknown[]> = new Map<string, readon
  * protocol cannot carry.
  */
 export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): void {
+  if (options == null) throw new TypeError(`${of} needs an object with its options`)
   checkNames(of, options, OPTION_NAMES[of])
   for (const [name, value] of Object.entries(options)) checkChoice(name, value)
   checkValues(of, options)
