@@ -12,7 +12,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --init --privileged --volume /tmp
     steps:
       - uses: actions/checkout@v5

@@ -16,7 +16,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       # The tests of syncfs skip on the container's overlay file system.
       options: --init --privileged --volume /tmp
     steps:
@@ -43,7 +43,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: npm test
       - run: npm run check
       - run: |
@@ -84,7 +84,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, ubuntu-24.04-arm, windows-2025, macos-15]
-        node: ['22.16', '26']
+        node: ['26.9', '26']
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:

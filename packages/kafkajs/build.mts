@@ -24,7 +24,8 @@ await build({
   entry: { index: 'src/adapter/index.ts' },
   format: 'cjs',
   platform: 'node',
-  target: 'node22.16',
+  // This lowers `using`, so that an application's bundler or tracer need not parse it.
+  target: 'es2025',
   fixedExtension: true,
   dts: false,
   report: false,

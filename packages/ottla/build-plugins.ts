@@ -16,9 +16,6 @@ export const INJECTED: Record<string, [string, string]> = {
   ...Object.fromEntries([...TIMERS, ...CLASSES].map((name) => [name, [GLOBALS, name]])),
   'globalThis.TextDecoder': [GLOBALS, 'TextDecoder'],
   'globalThis.TextEncoder': [GLOBALS, 'TextEncoder'],
-  'Symbol.dispose': [GLOBALS, 'dispose'],
-  'Symbol.asyncDispose': [GLOBALS, 'asyncDispose'],
-  AsyncDisposableStack: [join(ROOT, 'packages/ottla/src/async-disposable-stack.ts'), 'AsyncDisposableStack'],
 }
 
 /**
@@ -41,10 +38,7 @@ export const embeddedWasm: Rolldown.Plugin = {
   },
 }
 
-/**
- * These Node modules are loaded lazily, because they are slow to load and a client needs neither. Node 22 also prints a
- * warning for `node:sqlite`.
- */
+/** These Node modules are loaded lazily, because they are slow to load and a client needs neither. */
 const LATE = ['node:sqlite', 'node:worker_threads']
 
 /**

@@ -22,8 +22,8 @@ import { undefinedOptions } from './undefined-options.ts'
 const ROOT = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 const DIST = join(ROOT, 'dist')
 const SOURCES = join(ROOT, 'packages')
-/** The oldest supported version of Node. packages/ottla/bin/ottla.cjs checks it at startup. */
-const TARGET = 'node22.16'
+/** This lowers `using`, so that an application's bundler or tracer need not parse it. */
+const TARGET = 'es2025'
 
 const PUBLIC = {
   index: join(SOURCES, 'ottla/src/index.ts'),

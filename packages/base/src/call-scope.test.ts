@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
 import { AsyncValue, CallScope } from './call-scope.ts'
 import { deferred } from './deferred.ts'
@@ -59,12 +58,4 @@ test('isInside stays true when a concurrent call finishes', async () => {
   await scope.run(() => {})
   gate.resolve()
   assert.deepEqual([await first, await call()], [true, true])
-})
-
-test('disables AsyncLocalStorage when a scope becomes idle or a scoped value is disabled', async (t) => {
-  const disable = t.mock.method(AsyncLocalStorage.prototype, 'disable')
-  await new CallScope().run(() => assert.equal(disable.mock.callCount(), 0))
-  assert.equal(disable.mock.callCount(), 1)
-  new AsyncValue().disable()
-  assert.equal(disable.mock.callCount(), 2)
 })

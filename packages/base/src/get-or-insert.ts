@@ -1,5 +1,5 @@
 /**
- * Returns the value at `key`, and creates it with `make` if it is missing. Node 22 and 24 lack
+ * Returns the value at `key`, and creates it with `make` if it is missing. On hot paths, it is faster than
  * `Map.prototype.getOrInsertComputed`.
  */
 export function getOrInsert<Key, Value extends {}>(map: Map<Key, Value>, key: Key, make: () => Value): Value {

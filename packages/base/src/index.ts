@@ -34,7 +34,7 @@ export { LazyModule, MissingModuleError, readPackageFile } from './lazy-module.t
 export { mapUntilFailure } from './map-until-failure.ts'
 export { editDistance, nearest } from './nearest.ts'
 export { os, util } from './node-modules.ts'
-export { checkNodeVersion, nodeVersionAdvice } from './node-version.ts'
+export { checkNodeVersion } from './node-version.ts'
 export { Notifier } from './notifier.ts'
 export { allocateOffHeap } from './off-heap.ts'
 export { type OffsetRange, OffsetSet } from './offset-set.ts'

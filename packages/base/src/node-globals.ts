@@ -2,7 +2,7 @@
  * The globals of Node that a test environment such as jsdom removes, or replaces with a browser's. In the built
  * packages, the code and the bundled libraries import them from this file (packages/ottla/build-plugins.ts).
  *
- * Signals and disposal are shared with the application, so they stay those of its realm, and gain the standard members
+ * Signals are shared with the application, so they stay those of its realm, and gain the standard members
  * that they lack.
  */
 import { util } from './node-modules.ts'
@@ -12,17 +12,7 @@ export const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediat
 export const { TextDecoder, TextEncoder } = util
 export const { URL } = process.getBuiltinModule('node:url')
 
-/** Node 22 defines these symbols only in its main realm. */
-export const dispose = wellKnownSymbol('dispose')
-export const asyncDispose = wellKnownSymbol('asyncDispose')
-
 export const { AbortController, AbortSignal } = withAbortMembers(globalThis)
-
-function wellKnownSymbol(name: 'dispose' | 'asyncDispose'): symbol {
-  const symbols = Symbol as unknown as Partial<Record<typeof name, symbol>>
-  symbols[name] ??= Symbol.for(`nodejs.${name}`)
-  return symbols[name]
-}
 
 type Aborts = Pick<typeof globalThis, 'AbortController' | 'AbortSignal'>
 

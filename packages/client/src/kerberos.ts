@@ -8,7 +8,7 @@ import { AuthenticationError, ConnectionClosedError } from './errors.ts'
 import type { CustomSaslOptions } from './sasl.ts'
 
 /**
- * Authenticates with Kerberos (SASL GSSAPI). Needs Linux, Node 26.9 or later, and MIT's `libgssapi_krb5`. The library
+ * Authenticates with Kerberos (SASL GSSAPI). Needs Linux and MIT's `libgssapi_krb5`. The library
  * reads `/etc/krb5.conf`, or the file that KRB5_CONFIG names.
  */
 export interface KerberosOptions {

@@ -305,7 +305,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The maximum number of connections in the accept queue, and of connections that are delayed by max.connection.creation.rate.',
   'socket.request.max.bytes': 'The broker closes a connection that sends a larger request.',
   'socket.sendfile.enable':
-    'Whether fetches send records from the page cache with sendfile, or in slices with TLS. It needs Linux and Node 26.9. Otherwise fetches read the records into memory. false also switches off sync_file_range, with which the broker paces its writes, and syncfs, which replaces bursts of fsyncs.',
+    'Whether fetches send records from the page cache with sendfile, or in slices with TLS. It needs Linux. Otherwise fetches read the records into memory. false also switches off sync_file_range, with which the broker paces its writes, and syncfs, which replaces bursts of fsyncs.',
   'ssl.allow.dn.changes': 'Whether a dynamic change may give a listener a certificate with another subject.',
   'ssl.allow.san.changes':
     'Whether a dynamic change may give a listener a certificate that lacks one of its current host names.',

@@ -3,7 +3,7 @@
 // UV_THREADPOOL_SIZE before other code runs, because libuv reads it only once (ARCHITECTURE.md, decision 3).
 'use strict'
 
-const OLDEST = [22, 16]
+const OLDEST = [26, 9]
 
 function main() {
   const [major, minor] = process.versions.node.split('.').map(Number)
@@ -30,7 +30,7 @@ function main() {
   require(isStart ? './start.cjs' : './cli.cjs')
 }
 
-/** Node 22 and early versions of Node 24 print at each start that SQLite is experimental. */
+/** Node prints at each start that `node:ffi` is experimental. */
 function hideExperimentalWarnings() {
   const { emitWarning } = process
   process.emitWarning = (warning, ...more) => {

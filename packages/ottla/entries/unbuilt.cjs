@@ -7,7 +7,7 @@
 /** Returns an error with the remedy if Node is too old or this is a copy of the sources without a build, and otherwise the given error. */
 exports.explained = (error) => {
   if (!process.getBuiltinModule)
-    return new Error(`Ottla needs Node 22.16 or later, but this is Node ${process.versions.node}`, { cause: error })
+    return new Error(`Ottla needs Node 26.9 or later, but this is Node ${process.versions.node}`, { cause: error })
   const { existsSync } = process.getBuiltinModule('node:fs')
   const { join } = process.getBuiltinModule('node:path')
   // An ES module bundle has no `__dirname`.

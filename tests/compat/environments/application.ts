@@ -7,7 +7,7 @@ import type { TestContext } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { run, succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { oldestNode } from '../package/older-nodes.ts'
+import { oldestNode } from '../package/oldest-node.ts'
 
 export const PACKAGE_NAMES = ['kafkajs', 'ottla'] as const
 type PackageName = (typeof PACKAGE_NAMES)[number]
@@ -63,10 +63,10 @@ export async function testEnvironments(t: TestContext, project: TempDirectory, n
   })
 
   await t.test('a Node that lacks a feature is named', async () => {
-    for (const feature of ['Promise.withResolvers', 'process.getBuiltinModule']) {
+    for (const feature of ['globalThis.AsyncDisposableStack', 'process.getBuiltinModule']) {
       const preload = bundles.write('older.cjs', [`delete ${feature}`])
       const { errors } = await run(process.execPath, ['--require', preload, main, broker.bootstrap, written])
-      assert.match(errors, /^\w+: Ottla needs Node 22\.16 or later, but this is Node \d/m, feature)
+      assert.match(errors, /^\w+: Ottla needs Node 26\.9 or later, but this is Node \d/m, feature)
     }
   })
 }

@@ -51,7 +51,7 @@ const LISTED_PLANTS: readonly Plant[] = [
   [`${CHART}values.schema.json`, '"repository": {', '$&"pattern": "/",', 'chart values.image.repository: now needs the pattern /'],
   [`${CHART}values.schema.json`, '"clusterDomain": {', '$&"maxLength": 13,', 'chart values.clusterDomain: now needs ≤ 13'],
   [`${CHART}values.yaml`, 'settings: {}', 'settings: { num.partitions: 3 }', 'chart values.settings: no longer has the default {}'],
-  ['package.json', '">=22.16"', '">=24"', 'support for node: now needs the version >=24'],
+  ['package.json', '">=26.9"', '">=28"', 'support for node: now needs the version >=28'],
   ['package.json', '"./nestjs"', '"./nest"', 'package.json: no longer has the entry point ./nestjs'],
 ]
 
@@ -219,7 +219,7 @@ const CASES = [
   ['alert OttlaClusterOnHold: was removed', 'OttlaClusterOnHold', 'Ottla'],
   ['error code 40401 of the registry: was removed', '40401', '404'],
   ['chart values.image.repository: now needs the pattern /', 'image.repository', 'image'],
-  ['support for node: now needs the version >=24', 'node', 'nodeId'],
+  ['support for node: now needs the version >=28', 'node', 'nodeId'],
   ['package.json: no longer has the entry point ./nestjs', 'ottla/nestjs', 'package.json'],
   ['type Sends<_> of ottla/streams: was removed', 'Sends', 'ottla/streams'],
   ['value formats of ottla.json(argument 1): is now required', 'formats.json()', 'formats.avro()'],

@@ -15,7 +15,7 @@ import { REPOSITORY, succeed } from '../../support/processes.ts'
 import { startSecured } from '../../support/secured-broker.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { ESBUILD, testEnvironments } from '../environments/application.ts'
-import { oldestNode } from '../package/older-nodes.ts'
+import { oldestNode } from '../package/oldest-node.ts'
 
 const NPM_MS_MAX = 240_000
 const PLAIN = { mechanism: 'plain', username: 'ann', password: 'secret' } as const

@@ -21,7 +21,7 @@ import { BUILT_OTTLA, OTTLA, REPOSITORY, run, succeed } from '../../support/proc
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { ESBUILD, testEnvironments } from '../environments/application.ts'
-import { oldestNode } from './older-nodes.ts'
+import { oldestNode } from './oldest-node.ts'
 
 type Dependencies = Readonly<Record<string, string>>
 

@@ -20,7 +20,7 @@ import { Child } from '../../support/child.ts'
 import { sendHttp } from '../../support/http-call.ts'
 import { BUILT_OTTLA, NODE26 } from '../../support/processes.ts'
 import { waitUntil } from '../../support/wait-until.ts'
-import { oldestNode } from '../package/older-nodes.ts'
+import { oldestNode } from '../package/oldest-node.ts'
 
 const [LEADER, FOLLOWER] = [1, 2]
 const RECORDS = 20_000
@@ -204,7 +204,7 @@ for (const name of NAMES) {
   const { logLines, sendfileLine } = cluster.broker(LEADER)
   console.log(`${name}: ${JSON.parse(sendfileLine!).message}`)
   assert.ok(!logLines.some((line) => line.includes('FFI')), 'The broker has printed a warning')
-  const hasSendfile = name === 'sendfile'
+  const hasSendfile = name !== 'disabled'
   assert.equal(await metricOf({ cluster }, 'ottla_sendfile_enabled'), Number(hasSendfile))
   await using client = await openClient({ bootstrap: cluster.broker(LEADER).bootstrap })
   for (const [topic, event] of Object.entries(EVENTS)) await check({ cluster, client, topic }, event, { hasSendfile })

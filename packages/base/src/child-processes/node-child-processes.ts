@@ -10,7 +10,7 @@ const STDERR = 2
 
 class NodeChildProcesses implements ChildProcesses {
   start(module: URL, label: string): ChildProcess {
-    // Suppress the warning that SQLite is experimental, which Node 22 prints on every startup.
+    // Suppress the warning that `node:ffi` is experimental, which Node prints on every startup.
     const execArgv = [...process.execArgv, '--disable-warning=ExperimentalWarning']
     const child = fork(module, [label], { execArgv, stdio: ['ignore', STDERR, STDERR, 'ipc'] })
     const ended = new Promise<string>((resolve) => {

@@ -58,7 +58,5 @@ test('a heap that the user has sized is left alone', () => {
 })
 
 test('a runtime gets only the flags that it is known to have', () => {
-  for (const nodeVersion of ['22.16.0', '24.1.0'])
-    assert.deepEqual(managed({ nodeVersion }).flagsAfter(5000), SERVER.slice(0, 1))
   for (const nodeVersion of [null, '99.0.0']) assert.deepEqual(managed({ nodeVersion }).flagsAfter(5000), [])
 })

@@ -15,10 +15,12 @@ import type { Timer, Timers } from '../time/timers.ts'
 /** This is also the most that V8 chooses by itself, so the flag never makes collections more frequent. */
 const GROWTH_PERCENT = 300
 
+/** The versions of Node that are known to have these flags. */
+const NODE_VERSIONS = /^26\./
 const FLAGS = [
-  { name: 'heap-growing-percent', server: GROWTH_PERCENT, standard: 0, nodeVersions: /^2[2-6]\./ },
+  { name: 'heap-growing-percent', server: GROWTH_PERCENT, standard: 0 },
   // How long after a full collection V8 may shrink the heap of a thread that allocates little.
-  { name: 'memory-reducer-delay-ms', server: 600_000, standard: 8000, nodeVersions: /^26\./ },
+  { name: 'memory-reducer-delay-ms', server: 600_000, standard: 8000 },
 ]
 
 /** A user who passes one of these flags to Node has sized the heap. */
@@ -48,17 +50,17 @@ export interface HeapGrowthOptions {
 
 /** Affects all threads of the process, so only a program that owns its process may use it. */
 export function manageHeapGrowth({ spareBytes, timers, runtime = nodeRuntime() }: HeapGrowthOptions): Disposable {
-  const flags = FLAGS.filter(({ nodeVersions }) => nodeVersions.test(runtime.nodeVersion ?? ''))
   let mode: 'standard' | 'server' = 'standard'
   let timer: Timer | null = null
   const check = (): void => {
     const growthBytes = (runtime.oldBytes() * GROWTH_PERCENT) / 100
     const next = growthBytes <= spareBytes(runtime.residentBytes()) ? 'server' : 'standard'
-    if (next !== mode) for (const flag of flags) runtime.setFlag(`--${flag.name}=${flag[next]}`)
+    if (next !== mode) for (const flag of FLAGS) runtime.setFlag(`--${flag.name}=${flag[next]}`)
     mode = next
     timer = timers.after(CHECK_INTERVAL_MS, check)
   }
-  if (flags.length > 0 && !USER_FLAG.test(runtime.userFlags)) timer = timers.after(FIRST_CHECK_MS, check)
+  if (NODE_VERSIONS.test(runtime.nodeVersion ?? '') && !USER_FLAG.test(runtime.userFlags))
+    timer = timers.after(FIRST_CHECK_MS, check)
   return { [Symbol.dispose]: () => timer?.cancel() }
 }
 

@@ -406,7 +406,6 @@ export class ShareConsumer {
     )
     await this.#membership.leave({ signal }).catch(() => undefined)
     deadline.cancel()
-    this.#caller?.disable()
     this.#client.parts.delete(this.part)
   }
 

@@ -26,7 +26,7 @@ import {
 } from './lz4-frame.ts'
 import { chargeSnappyChunks, compressSnappy, compressSnappyInPool, decompressSnappy } from './snappy-stream.ts'
 import { STEPS, type StepBudget } from './step-budget.ts'
-import { pieceBytes, ZlibDecoder, zlibFor } from './zlib-decoder.ts'
+import { pieceBytes, ZlibDecoder, zlibModule } from './zlib-decoder.ts'
 import { windowBytes, zstdFrames } from './zstd-frames.ts'
 
 /** The names of the codecs in settings and errors. The index of a codec is its id in the batch attributes. */
@@ -84,13 +84,13 @@ export function compress(codec: Codec, input: Buffer, level?: number): Buffer {
 export function compressInPieces(codec: Compression, input: Buffer, level?: number): readonly Buffer[] {
   switch (codec) {
     case 'gzip':
-      return [zlibFor('gzip').gzipSync(input, gzipOptions(input, level))]
+      return [zlibModule.load().gzipSync(input, gzipOptions(input, level))]
     case 'snappy':
       return compressSnappy(input)
     case 'lz4':
       return compressLz4(input)
     case 'zstd':
-      return [zlibFor('zstd').zstdCompressSync(input, zstdOptions(input, level))]
+      return [zlibModule.load().zstdCompressSync(input, zstdOptions(input, level))]
     default:
       return unreachable(codec)
   }
@@ -100,13 +100,13 @@ export function compressInPieces(codec: Compression, input: Buffer, level?: numb
 export async function compressInPool(codec: Compression, input: Buffer, level?: number): Promise<readonly Buffer[]> {
   switch (codec) {
     case 'gzip':
-      return await called((done) => zlibFor('gzip').gzip(input, gzipOptions(input, level), done))
+      return await called((done) => zlibModule.load().gzip(input, gzipOptions(input, level), done))
     case 'snappy':
       return await compressSnappyInPool(input)
     case 'lz4':
       return await compressLz4InPool(input)
     case 'zstd':
-      return await called((done) => zlibFor('zstd').zstdCompress(input, zstdOptions(input, level), done))
+      return await called((done) => zlibModule.load().zstdCompress(input, zstdOptions(input, level), done))
     default:
       return unreachable(codec)
   }
@@ -180,7 +180,7 @@ function gzipOptions(input: Buffer, level?: number): Zlib.ZlibOptions {
  * automatically when it compresses in the thread pool.
  */
 function zstdOptions(input: Buffer, level?: number): Zlib.ZstdOptions {
-  const { ZSTD_c_compressionLevel } = zlibFor('zstd').constants
+  const { ZSTD_c_compressionLevel } = zlibModule.load().constants
   const options = { chunkSize: pieceBytes(input.length), pledgedSrcSize: input.length }
   return level === undefined ? options : { ...options, params: { [ZSTD_c_compressionLevel]: level } }
 }

@@ -8,11 +8,11 @@
  */
 // biome-ignore lint/style/noRestrictedImports: Only types are imported.
 import type * as Zlib from 'node:zlib'
-import { LazyModule, MissingModuleError, nodeVersionAdvice } from '@ottla/base'
+import { LazyModule } from '@ottla/base'
 import { BoundedOutput, type OutputLimits, threadScratch } from './bounded-output.ts'
 import { DecompressionError } from './decompression-error.ts'
 
-const zlibModule = new LazyModule<typeof Zlib>('node:zlib')
+export const zlibModule = new LazyModule<typeof Zlib>('node:zlib')
 
 /**
  * The smallest output chunk size that is passed to Node's codecs. Even a small input causes one whole chunk to be
@@ -78,7 +78,7 @@ export class ZlibDecoder {
    * rethrown unchanged.
    */
   decodeInNewContext(input: Buffer, { maxBytes, scratch }: OutputLimits): Buffer {
-    const zlib = zlibFor(this.#codec)
+    const zlib = zlibModule.load()
     const expectedBytes = Math.min(input.length * EXPECTED_EXPANSION, maxBytes)
     const chunkSize =
       scratch === undefined
@@ -133,7 +133,7 @@ export class ZlibDecoder {
 
   /** Whether the handle decompresses two inputs in a row, and then reports a corrupt one. */
   #selfTest(): boolean {
-    const zlib = zlibFor(this.#codec)
+    const zlib = zlibModule.load()
     const content = Buffer.alloc(SAMPLE_BYTES, 'Ottla')
     const input = this.#codec === 'gzip' ? zlib.gzipSync(content) : zlib.zstdCompressSync(content)
     const outcomes = [input, input, Buffer.from(input).fill(0xff, MAGIC_BYTES)].map((each) => {
@@ -147,17 +147,9 @@ export class ZlibDecoder {
   }
 }
 
-/** Returns `node:zlib`. Throws MissingModuleError if it lacks the codec, as it lacks zstd before Node 22.15. */
-export function zlibFor(codec: ZlibCodec): typeof Zlib {
-  const zlib = zlibModule.load()
-  if (codec === 'zstd' && !zlib.zstdCompressSync)
-    throw new MissingModuleError(`Cannot use the codec zstd, which node:zlib lacks: ${nodeVersionAdvice()}`)
-  return zlib
-}
-
 /** The stream is only written synchronously, so it involves neither the thread pool nor timers. */
 export function streamFor(codec: ZlibCodec): Zlib.Gunzip {
-  const zlib = zlibFor(codec)
+  const zlib = zlibModule.load()
   const options = { chunkSize: PIECE_BYTES_MIN }
   return codec === 'gzip' ? zlib.createGunzip(options) : zlib.createZstdDecompress(options)
 }

@@ -107,8 +107,7 @@ class CheckThread {
 
 /**
  * Calls back when a check may have used CHECK_MS_MAX of CPU time. A wall-clock timeout would reject a valid schema if
- * the process is paused or starved. Node 22.16 cannot measure another thread, so each sample counts the CPU time of the
- * process, up to that of one core.
+ * the process is paused or starved. Each sample counts the CPU time of the process, up to that of one core.
  */
 function afterCpuTime({ timers, cpuMs }: Ports, callback: () => void): Pick<Timer, 'cancel'> {
   let [usedMs, lastMs] = [0, cpuMs()]

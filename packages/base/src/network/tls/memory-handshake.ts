@@ -13,7 +13,7 @@ export interface Verification {
 
 /** Rejects with the error of OpenSSL, which uses the system's clock. */
 export async function handshakeInMemory({ key, chain }: TlsIdentity, verification: Verification): Promise<void> {
-  // The security level is Debian's, which is above that of Node 22. Without `ca`, the server would complete its chain
+  // The security level is Debian's. Without `ca`, the server would complete its chain
   // from this machine's CAs.
   const shared = { ca: verification.trusted, ciphers: 'DEFAULT:@SECLEVEL=2' }
   const secureContext = createSecureContext({ ...shared, key, cert: chain })

@@ -1,23 +1,16 @@
-/**
- * Installs older Node versions that package.json supports. They come from npm, like the repository's own Node, but only
- * on demand, because each version is as large as all other dependencies combined.
- */
+/** Installs the oldest Node that package.json supports. It comes from npm, but only on demand, because it is large. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { installProjectOnce } from '../../support/install-once.ts'
 import { REPOSITORY, succeed } from '../../support/processes.ts'
 
-/** Installs the oldest supported version. See `nodeOf`. */
-export function oldestNode(): Promise<string | null> {
-  const { engines } = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8'))
-  return nodeOf(`${/\d+\.\d+/.exec(engines.node)![0]}.0`)
-}
-
 /**
  * Returns the path of the binary, or null if npm cannot install it, for example without a network. Throws instead if
  * CI=true.
  */
-export async function nodeOf(version: string): Promise<string | null> {
+export async function oldestNode(): Promise<string | null> {
+  const { engines } = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8'))
+  const version = `${/\d+\.\d+/.exec(engines.node)![0]}.0`
   const platform = `${process.platform}-${process.arch}`
   const name = platform === 'darwin-arm64' ? `node-bin-${platform}` : `node-${platform}`
   const folder = join(REPOSITORY, 'node_modules/.cache/nodes', version)
