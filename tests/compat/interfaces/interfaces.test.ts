@@ -51,7 +51,7 @@ const LISTED_PLANTS: readonly Plant[] = [
   [`${CHART}values.schema.json`, '"repository": {', '$&"pattern": "/",', 'chart values.image.repository: now needs the pattern /'],
   [`${CHART}values.schema.json`, '"clusterDomain": {', '$&"maxLength": 13,', 'chart values.clusterDomain: now needs ≤ 13'],
   [`${CHART}values.yaml`, 'settings: {}', 'settings: { num.partitions: 3 }', 'chart values.settings: no longer has the default {}'],
-  ['package.json', '">=26.9"', '">=28"', 'support for node: now needs the version >=28'],
+  ['package.json', '"engines": {', '$&"node": ">=99" }, "former": {', 'support for node: now needs the version >=99'],
   ['package.json', '"./nestjs"', '"./nest"', 'package.json: no longer has the entry point ./nestjs'],
 ]
 
