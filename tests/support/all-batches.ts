@@ -19,7 +19,7 @@ export async function batchesOf(
 ): Promise<Buffer[]> {
   const { topic, partition } = from
   const batches: Buffer[] = []
-  for (let { offset } = from; ; ) {
+  for (let { offset } = from; ;) {
     const part = await fetchOnce(connection, { topic, partition, offset })
     assert.equal(part.error, 'NONE', `"${topic}-${partition}" can be read at offset ${offset}`)
     if (offset === part.highWatermark) return batches

@@ -19,7 +19,7 @@ export async function recordsOf(
 ): Promise<StoredRecord[]> {
   const { topic, partition = 0, offset: start = 0 } = from
   const records: StoredRecord[] = []
-  for (let offset = start; ; ) {
+  for (let offset = start; ;) {
     const part = await fetchOnce(connection, { topic, partition, offset })
     assert.equal(part.error, 'NONE', `"${topic}-${partition}" can be read at offset ${offset}`)
     if (part.batches.length === 0) {

@@ -34,7 +34,7 @@ async function copyOf(
   disk.makeDirectory(path)
   using copy = newCopy(disk, path, previous)
   const endOffset = (offsets.at(-1) ?? startOffset - 1) + 1
-  for (let position = copy.begin({ startOffset, endOffset }, { isCompacted }); position < endOffset; ) {
+  for (let position = copy.begin({ startOffset, endOffset }, { isCompacted }); position < endOffset;) {
     const baseOffset = offsets.find((offset) => offset >= position)!
     position = (await copy.take(batchAt(baseOffset, { value }))) ? baseOffset + 1 : copy.endOffset
   }

@@ -19,7 +19,7 @@ export function schemaIdsIn(batch: Buffer): SchemaId[] {
   if (isControl(batchAttributes(batch, 0))) return []
   const ids = new Set<SchemaId | null>()
   try {
-    for (const reader = new RecordReader(batch); reader.next(); )
+    for (const reader = new RecordReader(batch); reader.next();)
       ids.add(schemaIdOf(reader.cursor, 'key')).add(schemaIdOf(reader.cursor, 'value'))
   } catch (error) {
     // No consumer can decode these records either, so they need no schema.

@@ -9,7 +9,7 @@ export async function* chunksOf(disk: Disk, path: string): AsyncGenerator<Buffer
   const file = disk.open(path, { readOnly: true })
   try {
     const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, file.size()))
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const count = await file.read(buffer, position)
       if (count === 0) return
       position += count

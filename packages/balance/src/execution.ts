@@ -196,7 +196,7 @@ export class Execution {
     const { signal, onThrottleLeft } = this.#options
     const remove = () => this.#throttle.removeAll()
     let gone = await (signal.aborted ? remove() : this.#retry(remove))
-    for (let waitedMs = 0; gone.length > 0 && waitedMs < GONE_MS_MAX && !signal.aborted; ) {
+    for (let waitedMs = 0; gone.length > 0 && waitedMs < GONE_MS_MAX && !signal.aborted;) {
       await pause(STUCK_INTERVAL_MS_MAX, { timers: this.#client.ports.timers, signal })
       waitedMs += STUCK_INTERVAL_MS_MAX
       gone = await (signal.aborted ? remove() : this.#retry(remove))

@@ -29,7 +29,7 @@ test('contains exactly the offsets that were added and not removed, including af
       const ranges = firsts.map((first) => ({ first, last: Math.min(SIZE - 1, first + lengthOf()) }))
       for (const { first, last } of ranges) model.fill(true, first, last + 1)
       set.add(ranges.map(({ first, last }) => ({ first: BASE + first, last: BASE + last })))
-      for (let from: number | null = 0; from !== null; ) {
+      for (let from: number | null = 0; from !== null;) {
         const { bytes, next }: ReturnType<OffsetSet['encode']> = set.encode({ from, bytesMax: 600 })
         earlier.addSet(OffsetSet.decode(bytes))
         from = next

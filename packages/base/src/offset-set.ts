@@ -37,7 +37,7 @@ export class OffsetSet {
     const set = new OffsetSet()
     const blocks: Block[] = []
     // Copy the bytes, because the caller may reuse its buffer.
-    for (const reader = new NumberReader(new Uint8Array(bytes)); !reader.isAtEnd; ) {
+    for (const reader = new NumberReader(new Uint8Array(bytes)); !reader.isAtEnd;) {
       const first = reader.next()
       const [last, size, runCount] = [first + reader.next(), reader.next(), reader.next()]
       blocks.push({ first, last, size, runCount, packed: reader.bytes(reader.next()) })
@@ -71,7 +71,7 @@ export class OffsetSet {
 
   /** Adds the ranges, which must be sorted by first offset. They may overlap each other and existing offsets. */
   add(ranges: readonly OffsetRange[]): void {
-    for (let i = 0; i < ranges.length; ) {
+    for (let i = 0; i < ranges.length;) {
       const from = Math.max(0, Math.min(this.#indexOf(ranges[i]!.first - 1), this.#blocks.length - 1))
       const added: OffsetRange[] = []
       let to = Math.min(from + 1, this.#blocks.length)
@@ -111,7 +111,7 @@ export class OffsetSet {
 
   /** The parts of a range that are not in the set. */
   *gapsIn({ first, last }: OffsetRange): Generator<OffsetRange> {
-    for (let at = first; at <= last; ) {
+    for (let at = first; at <= last;) {
       const gap = this.gapFrom(at)
       if (gap.first > last) return
       yield { first: gap.first, last: Math.min(gap.last, last) }
@@ -213,7 +213,7 @@ function packed(runs: readonly OffsetRange[]): Block {
 
 function unpacked(block: Block): OffsetRange[] {
   const runs: OffsetRange[] = []
-  for (let end = block.first, reader = new NumberReader(block.packed); !reader.isAtEnd; ) {
+  for (let end = block.first, reader = new NumberReader(block.packed); !reader.isAtEnd;) {
     const first = end + reader.next()
     end = first + reader.next() + 1
     runs.push({ first, last: end - 1 })

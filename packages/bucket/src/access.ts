@@ -21,7 +21,7 @@ export class BucketError extends Error {
 /** Lists all objects under the prefix, keyed by the object key without the prefix. */
 export async function objectsIn({ store, signal }: BucketAccess, prefix: string): Promise<Map<string, ObjectEntry>> {
   const objects = new Map<string, ObjectEntry>()
-  for (let after = prefix; ; ) {
+  for (let after = prefix; ;) {
     signal.throwIfAborted()
     const page = await store.list(prefix, { after, signal })
     if (page.length === 0) return objects

@@ -106,7 +106,7 @@ test('a frame that outgrows its buffer keeps the bytes that were already read', 
   assert.ok(lent.length > 1)
   reader.push(stream)
   reader.push(stream.subarray(0, 4))
-  for (let at = 4; at < stream.length; ) {
+  for (let at = 4; at < stream.length;) {
     const target = reader.readTarget!
     assert.ok(target.length > 0)
     const count = stream.copy(target, 0, at)

@@ -131,7 +131,7 @@ async function queryUntil(
   const { activeTime } = client
   const { random } = client.ports
   const { results, options } = lookup
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     const open = queries.filter((query) => !results.has(query))
     if (open.length === 0) return
     const error = await queryLeaders(client, open, lookup)

@@ -138,7 +138,7 @@ test('credentials that are refused as they are get one try with URL encoding, an
       return { status: accepted === 'down' ? 503 : 401, body: '{"error":"invalid_client"}' }
     }
     const token = cachedToken({ ...REQUEST, clientId: 'a', encodes: null, ...more }, { clock: new FakeTime(), http })
-    for (let isValid = true; isValid; ) isValid = await token().then(Boolean, () => false)
+    for (let isValid = true; isValid;) isValid = await token().then(Boolean, () => false)
     return users
   }
   const [plain, encoded] = ['a:hush/+', 'a:hush%2F%2B']

@@ -44,7 +44,7 @@ export function patternSize(regex: string): PatternSize {
     group.choices += part.choices
     last = part
   }
-  for (let at = 0; at < regex.length; ) {
+  for (let at = 0; at < regex.length;) {
     const character = regex[at]!
     const [whole, from, comma, to] = tokenAt(regex, at)
     at += whole.length

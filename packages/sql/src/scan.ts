@@ -200,7 +200,7 @@ export class Scan {
   }
 
   async #write(records: readonly ConsumerRecord[], rows: ScanRange): Promise<void> {
-    for (let next = 0; next < records.length; ) {
+    for (let next = 0; next < records.length;) {
       const loading = this.#writeOne(records[next]!, rows)
       if (loading === null) next++
       else {

@@ -277,7 +277,7 @@ async function rewriteSegment(segment: Segment, options: RewriteOptions): Promis
   segment.pin()
   try {
     await segment.load(settings.indexIntervalBytes)
-    for (let position = segment.offsetIndex.lookup(offset); position < segment.bytes; )
+    for (let position = segment.offsetIndex.lookup(offset); position < segment.bytes;)
       position += await rewritePiece(segment, position)
     await syncOrNote(segment.file, options)
   } finally {

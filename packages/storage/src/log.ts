@@ -514,7 +514,7 @@ export class Log {
   async checkBatches(from: number): Promise<number> {
     this.#state.throwIfFailed()
     let offset = Math.max(from, this.logStartOffset)
-    for (let maxBytes = LARGE_BLOCK_BYTES; maxBytes > 0 && this.isUsable && offset < this.writtenOffset; ) {
+    for (let maxBytes = LARGE_BLOCK_BYTES; maxBytes > 0 && this.isUsable && offset < this.writtenOffset;) {
       const { writtenOffset: maxOffset } = this
       const lease = await this.#reads.read({ offset, maxOffset, maxBytes, minOneBatch: true, isChecked: true })
       if (lease.kind !== 'records') return lease.kind === 'end' ? maxOffset : offset

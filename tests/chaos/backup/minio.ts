@@ -55,7 +55,7 @@ export async function startMinio({ hasLock = false } = {}) {
 export async function entriesOf(store: ObjectStore, prefix: string): Promise<ObjectEntry[]> {
   const entries = [...(await store.list(prefix))]
   assert.notEqual(entries.length, 0, `No object begins with ${prefix}`)
-  for (let count = 0; count < entries.length; ) {
+  for (let count = 0; count < entries.length;) {
     count = entries.length
     entries.push(...(await store.list(prefix, { after: entries.at(-1)!.key })))
   }

@@ -165,7 +165,7 @@ export class Workload {
     const client = await this.#open('producer')
     const producer = new Producer(client)
     const outcomes = new Set<Promise<void>>()
-    for (let sent = 0; !this.#sending.signal.aborted; ) {
+    for (let sent = 0; !this.#sending.signal.aborted;) {
       await producer.writable()
       for (let i = 0; i < RECORDS_A_TURN; i++) {
         const key = sent++ % KEYS

@@ -25,7 +25,7 @@ printReport({ finished: true })
 
 /** Sends one record for each round that has elapsed. */
 async function produce(partition: number): Promise<void> {
-  for (let next = 0, rounds = 1; !over.aborted; ) {
+  for (let next = 0, rounds = 1; !over.aborted;) {
     const startMs = systemClock.monotonicMs()
     const messages = Array.from({ length: rounds }, (_, i) => ({ partition, value: `${next + i}` }))
     try {

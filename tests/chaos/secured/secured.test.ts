@@ -75,7 +75,7 @@ async function untilReloaded({ brokers }: SecurityFixture, change: () => Promise
   await change()
   for (const [i, id] of BROKER_IDS.entries()) {
     let from = before[i]!
-    for (let line = ''; !RELOADED.test(line); ) [line = ''] = await brokers.broker(id).logLinesFrom(from++, 1)
+    for (let line = ''; !RELOADED.test(line);) [line = ''] = await brokers.broker(id).logLinesFrom(from++, 1)
   }
 }
 

@@ -89,7 +89,7 @@ async function latencies(server: JobServer): Promise<number[]> {
   }
   for (let i = 0; i < LATENCY_WARM_UP_COUNT; i++) await once()
   const all: number[] = []
-  for (const endMs = performance.now() + STEP_MS; performance.now() < endMs; ) all.push(await once())
+  for (const endMs = performance.now() + STEP_MS; performance.now() < endMs;) all.push(await once())
   await Promise.all([adding.close(), working.close()])
   return all.sort((a, b) => a - b)
 }

@@ -131,7 +131,7 @@ async function feed(bootstrap: string, signal: AbortSignal): Promise<readonly Qu
   const producer = new Producer(client)
   const stored: QueuePlace[] = []
   const outcomes = new Set<Promise<void>>()
-  for (let sent = 0; !signal.aborted; ) {
+  for (let sent = 0; !signal.aborted;) {
     await producer.writable()
     for (let i = 0; i < RECORDS_A_TURN; i++) {
       const outcome = producer.send(TOPIC, { key: `${sent}`, value: `job ${sent++}` }).then(

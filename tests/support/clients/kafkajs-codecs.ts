@@ -32,7 +32,7 @@ function codec(compress: (bytes: Buffer) => Buffer, decompress: (bytes: Buffer) 
 function unsnappy(bytes: Buffer): Buffer {
   if (!bytes.subarray(0, XERIAL_MAGIC.length).equals(XERIAL_MAGIC)) return inflate(bytes)
   const blocks: Buffer[] = []
-  for (let at = XERIAL_HEADER_BYTES; at < bytes.length; ) {
+  for (let at = XERIAL_HEADER_BYTES; at < bytes.length;) {
     const end = at + 4 + bytes.readInt32BE(at)
     blocks.push(inflate(bytes.subarray(at + 4, end)))
     at = end

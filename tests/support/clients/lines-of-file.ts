@@ -7,7 +7,7 @@ const NEWLINE = 10
 export function* groupsOfLines(path: string, groupSize: number): Generator<Buffer[]> {
   const content = readFileSync(path)
   let group: Buffer[] = []
-  for (let at = 0; at < content.length; ) {
+  for (let at = 0; at < content.length;) {
     const end = content.indexOf(NEWLINE, at)
     group.push(content.subarray(at, end))
     at = end + 1

@@ -68,7 +68,7 @@ export class BucketObjects {
   async list(kind: keyof typeof KEYS, id?: string): Promise<ObjectEntry[]> {
     const prefix = id === undefined ? `${kind}/` : `${kind}/${id}/`
     const entries: ObjectEntry[] = []
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const page = await this.#persist((store, signal) => store.list(prefix, { signal, ...(after && { after }) }))
       if (page.length === 0) return entries
       for (const entry of page.filter(({ key }) => KEYS[kind].test(key))) {

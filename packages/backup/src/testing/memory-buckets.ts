@@ -82,7 +82,7 @@ export async function copyLogs(destination: Destination, log: LogRange, { nowMs 
     const isIntact = stored?.segments.every((segment) => destination.disk.stat(fileOf(segment)) !== null)
     const previous = isIntact === true ? { stored: stored!, disk: destination.disk, fileOf } : undefined
     using copy = new PartitionCopy({ sink: writing.sink, topic: name, partition: 0, previous })
-    for (let offset = copy.begin(log, { isCompacted: false }); offset < log.endOffset; )
+    for (let offset = copy.begin(log, { isCompacted: false }); offset < log.endOffset;)
       offset = (await copy.take(batchAt(offset))) ? offset + 1 : copy.endOffset
     const partitions = [await copy.finish()]
     topics.push({ name, topicId: name, replicationFactor: 1, settings: {}, inherited: {}, partitions })

@@ -53,7 +53,7 @@ export class DailyTraffic {
   add(sample: TrafficByPartition, durationMs: number): void {
     const periodMs = DAY_MS / PERIODS_PER_DAY
     // A sample that spans the end of a period is divided, so that the periods add up to exactly one day.
-    for (let leftMs = Math.min(durationMs, DAY_MS); leftMs > 0; ) {
+    for (let leftMs = Math.min(durationMs, DAY_MS); leftMs > 0;) {
       const partMs = Math.min(leftMs, periodMs - this.#current.ageMs)
       this.#current.add(sample, partMs)
       this.ageMs += partMs

@@ -31,7 +31,7 @@ export function runDays(
   const policy = new Policy()
   const copies = Array.from({ length: count }, (): ReasonedMove[] => [])
   let { state } = cluster
-  for (let nowMs = 0; nowMs < count * DAY_MS; ) {
+  for (let nowMs = 0; nowMs < count * DAY_MS;) {
     const traffic = cluster.trafficAt((startHour + nowMs / HOUR_MS) % 24)
     const snapshot = { state, running: [], directories: [] }
     const { start, status } = policy.decide({ nowMs, snapshot, traffic, isOwn: () => true }, SETTINGS)

@@ -19,7 +19,7 @@ export class ChunkedBytes {
   }
 
   write(bytes: Uint8Array, position: number): void {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const offset = (position + done) % CHUNK_BYTES
       const count = Math.min(bytes.length - done, CHUNK_BYTES - offset)
       this.#chunkFor(position + done, offset + count).set(bytes.subarray(done, done + count), offset)
@@ -31,7 +31,7 @@ export class ChunkedBytes {
   /** Reads from `position` into `into`, and returns the number of bytes read. Stops at the end of the file. */
   read(into: Uint8Array, position: number): number {
     const total = Math.max(0, Math.min(into.length, this.#size - position))
-    for (let done = 0; done < total; ) {
+    for (let done = 0; done < total;) {
       const offset = (position + done) % CHUNK_BYTES
       const count = Math.min(total - done, CHUNK_BYTES - offset)
       const part = this.#chunks[Math.floor((position + done) / CHUNK_BYTES)]?.subarray(offset, offset + count)

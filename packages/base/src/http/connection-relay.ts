@@ -61,7 +61,7 @@ export class ConnectionRelay implements Disposable {
   /** Takes over the memory of `frames`. */
   receive(frames: Uint8Array): void {
     const bytes = Buffer.from(frames.buffer, frames.byteOffset, frames.length)
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const [connection, kind] = [this.#connections.get(bytes.readUInt32BE(at)), bytes[at + 4]]
       const [start, length] = [at + HEAD_BYTES, bytes.readUInt32BE(at + 5)]
       at = kind === DATA ? start + length : start

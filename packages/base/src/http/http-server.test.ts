@@ -223,7 +223,7 @@ test('disconnects a client that stops reading a response, but not a client that 
   client.write('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
   const gone = await requested.promise
   const read = async (bytes: number): Promise<void> => {
-    for (const from = client.bytesRead; client.bytesRead - from < bytes; ) {
+    for (const from = client.bytesRead; client.bytesRead - from < bytes;) {
       client.resume()
       await once(client, 'data')
       client.pause()

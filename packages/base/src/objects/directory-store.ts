@@ -290,7 +290,7 @@ async function writeSource(source: ObjectSource, file: FileHandle, signal?: Abor
     signal?.throwIfAborted()
     const part = chunk.subarray(0, source.size - position)
     await readSource(source, part, position)
-    for (let done = 0; done < part.length; ) {
+    for (let done = 0; done < part.length;) {
       done += (await file.write(part, done, part.length - done, position + done)).bytesWritten
     }
   }

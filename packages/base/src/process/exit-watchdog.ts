@@ -29,7 +29,7 @@ async function watch(parent: number): Promise<void> {
     wait = { ...(step as WatchedStep), waitedMs: 0, warnings: 0 }
   })
   // A closed channel does not mean that the parent is gone: Node closes it before the last stages of its exit.
-  for (let gapMs = 0; isRunning(parent); ) {
+  for (let gapMs = 0; isRunning(parent);) {
     if (wait !== null && isOverdue(wait, gapMs)) return await kill(parent, wait)
     const startMs = systemClock.monotonicMs()
     await systemTimers.sleep(POLL_MS)

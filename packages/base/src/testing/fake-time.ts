@@ -187,7 +187,7 @@ export class FakeTime implements Clock, Timers {
   /** Waits until all promise callbacks and all `soon` callbacks have run. */
   async #drain(): Promise<void> {
     if (!this.#isAlone || ++this.#drains % DRAINS_A_TURN === 0) return await realTurn()
-    for (let soonRun = -1; this.#soonPending > 0 || this.#soonRun !== soonRun; ) {
+    for (let soonRun = -1; this.#soonPending > 0 || this.#soonRun !== soonRun;) {
       soonRun = this.#soonRun
       // This tick runs after all promise callbacks and earlier `soon` callbacks, which may have scheduled more
       // callbacks.

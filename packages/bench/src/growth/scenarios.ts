@@ -119,7 +119,7 @@ async function jobs(trial: Trial): Promise<void> {
   await trial.client('add jobs')
   await trial.http('take and postpone', async (request) => {
     let taken = ''
-    for (let left = trial.size; left > 0; ) {
+    for (let left = trial.size; left > 0;) {
       const text = await request(`POST /queues/${queue}/take?limit=${JOBS_PER_TAKE}&waitMs=20000`)
       const receipts = (JSON.parse(text) as { jobs: { receipt: string }[] }).jobs.map(({ receipt }) => receipt)
       await request(`POST /queues/${queue}/postpone?delayMs=3600000`, JSON.stringify({ receipts }))

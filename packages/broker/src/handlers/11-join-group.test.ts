@@ -120,7 +120,7 @@ test('a broker responds to pending JoinGroup requests when it shuts down', async
   using other = await fixture.base.connect()
   // Requests on different connections are read in any order, so send this request only after the JoinGroup has been
   // read.
-  for (let waits = false; !waits; ) waits = (await phaseOf(other)) === 'PreparingRebalance'
+  for (let waits = false; !waits;) waits = (await phaseOf(other)) === 'PreparingRebalance'
   const stopped = fixture.base[Symbol.asyncDispose]()
   const reply = await client.receive(JoinGroup, 3)
   assert.equal(reply && errorName(reply.errorCode), 'NOT_COORDINATOR')

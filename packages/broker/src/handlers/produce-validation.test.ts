@@ -124,7 +124,7 @@ async function produceAll(fixture: BrokerFixture, all: readonly Buffer[]): Promi
 
 async function fetchAll({ time }: BrokerFixture, client: RawClient): Promise<Buffer[]> {
   const fetched: Buffer[] = []
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const { records, highWatermark } = await time.until(fetchOne(client, { offset, maxWaitMs: 1000 }))
     fetched.push(...batchesIn(records!))
     offset = batchLastOffset(fetched.at(-1)!, 0) + 1

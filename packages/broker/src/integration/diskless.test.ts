@@ -28,7 +28,7 @@ async function produce(
 
 async function readAll({ fixture, client }: { fixture: BrokerFixture; client: RawClient }): Promise<string[]> {
   const read: string[] = []
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const reply = await fixture.time.until(fetchOne(client, { offset }))
     assert.equal(errorName(reply.errorCode), 'NONE')
     const batches = [...batchesIn(reply.records ?? Buffer.alloc(0))]

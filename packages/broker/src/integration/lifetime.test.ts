@@ -343,7 +343,7 @@ test('a broker with a full disk acknowledges no new writes and loses no acknowle
   const acknowledged = [0, 0]
   machine.disk.capacityBytes = 30_000
   for (const partition of [0, 1]) {
-    for (let error = 'NONE'; error === 'NONE'; ) {
+    for (let error = 'NONE'; error === 'NONE';) {
       error = await produceError(client, large, { partition })
       if (error === 'NONE') acknowledged[partition]!++
       else assert.equal(error, 'KAFKA_STORAGE_ERROR')

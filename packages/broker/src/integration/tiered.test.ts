@@ -53,7 +53,7 @@ async function offsets(client: RawClient): Promise<Record<string, number>> {
 
 async function readAll(client: RawClient, from = 0): Promise<number[]> {
   const read: number[] = []
-  for (let offset = from; ; ) {
+  for (let offset = from; ;) {
     const reply = await fetchOne(client, { offset })
     assert.equal(errorName(reply.errorCode), 'NONE')
     const { records } = reply

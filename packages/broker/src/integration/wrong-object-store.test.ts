@@ -24,7 +24,7 @@ async function produce(fixture: BrokerFixture): Promise<string> {
 /** Returns the number of records, all of which must be readable. */
 async function readAll(fixture: BrokerFixture): Promise<number> {
   using client = await fixture.connect({ allowsDelay: true })
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const reply = await fixture.time.until(fetchOne(client, { offset, maxWaitMs: 500 }))
     assert.equal(errorName(reply.errorCode), 'NONE')
     if (offset === reply.highWatermark) return offset

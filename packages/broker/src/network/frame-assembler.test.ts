@@ -123,7 +123,7 @@ test('reassembles frames from single bytes and from chunks of any length', () =>
   const bytes = Buffer.concat(texts.map(frameOf))
   for (const pieceMax of [1, 7, 4096, 20_000]) {
     const fixture = new Fixture()
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = Math.min(bytes.length, at + 1 + random.below(pieceMax))
       fixture.push(bytes.subarray(at, end))
       at = end
@@ -172,7 +172,7 @@ test('reassembles large frames from any mixture of direct reads, copied reads an
   const bytes = Buffer.concat(texts.map(frameOf))
   for (const pieceMax of [5_000, 60_000, 400_000]) {
     const fixture = new Fixture({ frameBytesMax: 1_000_000 })
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       // A socket chooses its buffer after the previous read, so the stall may begin or end in between.
       const target = random.below(4) === 0 ? null : fixture.assembler.readTarget
       if (random.below(4) === 0) fixture.assembler.rest()

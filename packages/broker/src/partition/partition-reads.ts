@@ -181,7 +181,7 @@ export class PartitionReads implements ReadObserver {
   async batchAt(offset: number, reader: Reader = 'consumer'): Promise<Buffer | null> {
     const { waiters } = this.#partition
     const request = { offset, maxBytes: 1, minOneBatch: true, exceedsQuota: reader === 'follower' }
-    for (const endMs = this.#clock.monotonicMs() + DOWNLOAD_WAIT_MS_MAX; this.#clock.monotonicMs() < endMs; ) {
+    for (const endMs = this.#clock.monotonicMs() + DOWNLOAD_WAIT_MS_MAX; this.#clock.monotonicMs() < endMs;) {
       if (offset < this.#partition.logStartOffset) return null
       // A new leader's high watermark may be lower than the previous leader's, in which case the read would be empty.
       if (offset >= this.readableEnd(reader)) throw new Error(`Offset ${offset} is not readable yet`)

@@ -32,7 +32,7 @@ export class PrincipalRules {
   /** Throws PrincipalRuleError if the text is not a valid list of rules. */
   constructor(text: string) {
     const rules: (Rule | null)[] = []
-    for (let rest = text; rest !== ''; ) {
+    for (let rest = text; rest !== '';) {
       const match = RULE.exec(rest)
       if (match === null) throw new PrincipalRuleError(`"${rest}" is neither DEFAULT nor RULE:pattern/replacement/`)
       rest = rest.slice(match[0].length)

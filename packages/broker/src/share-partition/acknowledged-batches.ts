@@ -17,7 +17,7 @@ export function* typedRanges(
   startOffset: number,
 ): Generator<{ first: number; last: number; type: number }> {
   const typeAt = (offset: number): number => (types.length === 1 ? types[0]! : types[offset - firstOffset]!)
-  for (let first = Math.max(firstOffset, startOffset); first <= lastOffset; ) {
+  for (let first = Math.max(firstOffset, startOffset); first <= lastOffset;) {
     const type = typeAt(first)
     let last = types.length === 1 ? lastOffset : first
     while (last < lastOffset && typeAt(last + 1) === type) last++

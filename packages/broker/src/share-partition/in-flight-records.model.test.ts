@@ -247,7 +247,7 @@ class Fixture {
 
 function randomLog(random: Random): LogBatch[] {
   const log: LogBatch[] = []
-  for (let first = 0; first < LOG_SIZE; ) {
+  for (let first = 0; first < LOG_SIZE;) {
     const last = Math.min(LOG_SIZE - 1, first + random.below(8))
     log.push({ first, last, hasRecords: random.below(6) > 0, delayed: [] })
     // Compaction has removed some offsets, but never the last offset.

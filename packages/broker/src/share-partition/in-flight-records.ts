@@ -318,7 +318,7 @@ export class InFlightRecords {
   }
 
   #isHeldBy(memberId: string, first: number, last: number): boolean {
-    for (let at = first; at <= last; ) {
+    for (let at = first; at <= last;) {
       const span = this.#spans.at(at)
       if (span.memberId !== memberId || span.next !== null) return false
       at = span.last + 1
@@ -439,7 +439,7 @@ export class InFlightRecords {
         first: range.first,
         last: Math.min(range.last, endOffset - 1),
       })) {
-        for (let first = open.first; first <= open.last && left > 0; ) {
+        for (let first = open.first; first <= open.last && left > 0;) {
           const span = this.#spans.at(first)
           const last = Math.min(span.last, open.last, first + left - 1)
           if (span.state === 'idle') {

@@ -46,7 +46,7 @@ async function open(settings: Record<string, string> = {}) {
     async work(): Promise<number[]> {
       const member = fixture.consumer(`${members++}`)
       const jobs: number[] = []
-      for (let acquired: readonly string[] = ['']; acquired.length > 0; ) {
+      for (let acquired: readonly string[] = ['']; acquired.length > 0;) {
         ;({ acquired } = await member.fetch({ maxWaitMs: 20 }))
         for (const [first, last] of acquired.map((text) => text.split(/[- ]/).map(Number) as [number, number])) {
           assert.equal(await member.acknowledge([first, last, ACCEPT]), 'NONE')

@@ -68,7 +68,7 @@ export async function untilAudited(
 async function readAll(client: Client, topic: string): Promise<StoredEvent[]> {
   const { topicId, partitions } = (await describeTopics(client, [topic]))[0]!
   const events = new Map<string, StoredEvent>()
-  for (let fetchOffset = 0; ; ) {
+  for (let fetchOffset = 0; ;) {
     const topics = [{ topic, topicId, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 2 ** 25 }] }]
     const call = {
       api: Fetch,

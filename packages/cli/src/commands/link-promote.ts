@@ -144,7 +144,7 @@ async function stopMirrors(promotion: Promotion, modes: ReadonlyMap<string, stri
   const { context, client, link } = promotion
   for (const [name, mode] of modes) await alter(context, client, { type: 'topic', name }, { 'mirror.promote': mode })
   const progress = new Progress(client)
-  for (let left = [...modes.keys()]; ; ) {
+  for (let left = [...modes.keys()]; ;) {
     const links = await linksOf(promotion, left)
     const mirrors = new Set(left.filter((topic) => links.get(topic) === link))
     for (const topic of left) if (!mirrors.has(topic)) await print(context, `Promoted ${topic}: it is now writable.\n`)

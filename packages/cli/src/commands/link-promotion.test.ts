@@ -206,7 +206,7 @@ async function stateOf(client: Client, { broker }: BrokerFixture): Promise<strin
     const { topicName: name, index, logStartOffset, logEndOffset, log } = partition
     const [described] = await admin.describeConfigs(client, [{ type: 'topic', name }], { names: ['retention.ms'] })
     entries.push(`${name}-${index} starts at ${logStartOffset}, retention.ms=${described!.entries[0]!.value}`)
-    for (let offset = logStartOffset; offset < logEndOffset; ) {
+    for (let offset = logStartOffset; offset < logEndOffset;) {
       const lease = await log.read({ offset, maxOffset: logEndOffset, maxBytes: 1_000_000, minOneBatch: true })
       for (const batch of batchesIn(Buffer.concat(lease.parts))) {
         if (batchRecordCount(batch, 0) > 0) entries.push(`${name}-${index} has ${batch.toString('hex')}`)

@@ -69,7 +69,7 @@ class Splitter {
     const rowStart = this.#at
     const cells: string[] = []
     let quoted: true[] | undefined
-    for (let at = rowStart; ; ) {
+    for (let at = rowStart; ;) {
       const start = isPadded ? this.#afterSpaces(at) : at
       const isQuoted = quotes !== 'none' && text.charCodeAt(start) === QUOTE
       const closed = isQuoted ? this.#afterQuotes(start) : start

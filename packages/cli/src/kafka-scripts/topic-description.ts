@@ -65,7 +65,7 @@ function partitionText(partition: Partition, move: RunningReassignment | undefin
 /** Metadata, which the Admin API reads, lacks the eligible leader replicas. */
 async function describePartitions(client: Client, name: string, signal: AbortSignal) {
   const partitions: Partition[] = []
-  for (let cursor: Response['nextCursor'] = null; ; ) {
+  for (let cursor: Response['nextCursor'] = null; ;) {
     const request = { topics: [{ name }], cursor }
     const page: Response = await adminRequest(
       client,

@@ -89,7 +89,7 @@ async function allSubjects(registry: RegistryAccess): Promise<string[]> {
   const all = new Set<string>()
   for (const prefix of ['', '&subjectPrefix=%3A*%3A']) {
     const listed = new Set<string>()
-    for (let offset = -1; offset < listed.size; ) {
+    for (let offset = -1; offset < listed.size;) {
       offset = listed.size
       const page = await registry.requestJson({ path: `/subjects?deleted=true&offset=${offset}${prefix}` })
       for (const subject of page as string[]) listed.add(subject)

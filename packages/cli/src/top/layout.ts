@@ -76,7 +76,7 @@ function sentencesIn({ sentences }: Page, { columns, rows }: Area): Span[] {
 function heightsOf(sections: readonly Section[], rows: number): number[] {
   const needed = sections.map((section) => Math.max(1, section.rows.length))
   const heights = sections.map(() => 0)
-  for (let left = Math.max(0, rows); left > 0; ) {
+  for (let left = Math.max(0, rows); left > 0;) {
     const hungry = heights.flatMap((height, i) => (height < needed[i]! ? [i] : []))
     if (hungry.length === 0) break
     for (const i of hungry.slice(0, left)) heights[i]!++

@@ -75,7 +75,7 @@ export async function verifyLink(client: Client, link: string, options: VerifyOp
   }
   const first = await send([])
   const differences = [...first.differences]
-  for (let { unverified } = first; unverified.length > 0; ) {
+  for (let { unverified } = first; unverified.length > 0;) {
     const next = await send(unverified)
     differences.push(...next.differences)
     unverified = next.unverified

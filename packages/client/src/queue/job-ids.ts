@@ -109,7 +109,7 @@ export class JobIds {
   async #drain(): Promise<void> {
     const { client, closed } = this.#connection
     const { timers, random } = client.ports
-    for (let failures = 0; this.#waiting.size > 0; ) {
+    for (let failures = 0; this.#waiting.size > 0;) {
       let calls: readonly Call[] | null = null
       try {
         const tail = await this.#claims.read()

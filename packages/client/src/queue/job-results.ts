@@ -127,7 +127,7 @@ export class JobResults {
     const all = getOrInsert(this.#waiting, key, () => new Set<Notifier>()).add(changes)
     const retries = { timeoutMs: Number.POSITIVE_INFINITY, canRetry: isTemporary, signal }
     try {
-      for (let seen: Report | undefined; ; ) {
+      for (let seen: Report | undefined; ;) {
         // The wait begins before the lookup, so that a change during the lookup is not missed.
         const changed = changes.wait({ signal })
         changed.catch(() => {})

@@ -80,7 +80,7 @@ export class PauseWatch {
   async follow({ onChange, signal }: { onChange: () => void; signal: AbortSignal }): Promise<void> {
     const { events, ports } = this.#client
     this.#onChange = onChange
-    for (let isFailing = false; !signal.aborted; ) {
+    for (let isFailing = false; !signal.aborted;) {
       if (this.#tail?.ended.aborted === false) await aborted(this.#tail.ended)
       else await pause(this.#intervalMs, { timers: ports.timers, signal })
       try {

@@ -14,7 +14,7 @@ export async function reportStrandedJobs(
   client: Client,
   { queue, signal }: { queue: string; signal: AbortSignal },
 ): Promise<void> {
-  for (let wasStranded = false; !signal.aborted; ) {
+  for (let wasStranded = false; !signal.aborted;) {
     // The check is advisory, so a failure leaves its outcome as it was.
     const found: boolean | 'denied' = await hasStrandedJobs(client, { queue, signal }).catch(() => wasStranded)
     // Brokers log each denial.

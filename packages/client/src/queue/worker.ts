@@ -215,7 +215,7 @@ export class Worker<Value> {
   async #keepTopics(signal: AbortSignal): Promise<void> {
     const { topics, prepare } = this.#parts
     const { timers } = this.#client.ports
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         for (const topic of topics) await prepare(topic)
         failures = 0

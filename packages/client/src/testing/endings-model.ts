@@ -143,7 +143,7 @@ export class EndingsModel {
       const { member, record } = await this.#begun.promise
       await time.sleep(50)
       await this.#end(member, record)
-      for (let count = 0; count < PARTITIONS.length * RECORD_COUNT; ) {
+      for (let count = 0; count < PARTITIONS.length * RECORD_COUNT;) {
         await time.sleep(4_000)
         if (this.#cell.commits !== 'auto') for (const member of this.#members) await this.#commitIfIdle(member)
         const rows = await admin.listGroupOffsets(this.#name)

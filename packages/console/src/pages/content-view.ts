@@ -130,7 +130,7 @@ function LongText({ text }: { text: string }): JSX.Element {
 
 function blocksOf(text: string): string[] {
   const blocks: string[] = []
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     // Do not split a surrogate pair.
     const isHalf = /[\ud800-\udbff]/.test(text[at + BLOCK_LENGTH_MAX - 1] ?? '')
     const end = at + BLOCK_LENGTH_MAX - (isHalf ? 1 : 0)

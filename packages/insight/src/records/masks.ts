@@ -374,7 +374,7 @@ export class Masks {
     const named: Named = new Map()
     tokens.names = null
     if (tokens.peek() === closing) return tokens.next()!
-    for (let after = ''; after.trim() !== closing; ) {
+    for (let after = ''; after.trim() !== closing;) {
       const token = isObject ? (tokens.next() ?? '') : ''
       const colon = isObject ? tokens.next() : ''
       const name = isObject ? textOf(token) : null

@@ -235,7 +235,7 @@ export class EtcdStore implements MetadataStore {
     const end = prefix === '' ? Buffer.from(this.#root + KEY_END) : endOfPrefix(this.#root + prefix)
     const entries: StoreEntry[] = []
     let revision = 0
-    for (let from = this.#root + prefix; ; ) {
+    for (let from = this.#root + prefix; ;) {
       const page = await this.#requests.range({ key: from, rangeEnd: end, limit: PAGE_ENTRIES, revision }, signal)
       if (revision === 0) revision = page.header!.revision
       for (const { key, value, modRevision } of page.kvs) {

@@ -210,7 +210,7 @@ export class SqliteStore implements MetadataStore {
   async *watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
     const ended = AbortSignal.any([signal, this.#disposed.signal])
     ended.addEventListener('abort', () => this.#wake(), { once: true })
-    for (let at = after; !ended.aborted; ) {
+    for (let at = after; !ended.aborted;) {
       if (at >= this.#revision) {
         await this.#changed.promise
         continue

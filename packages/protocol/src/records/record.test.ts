@@ -164,7 +164,7 @@ test('passPlainRecords and the record cursor agree on valid and corrupt bytes, a
 function frameOf(section: Buffer, nextBlockBytes: () => number): Buffer {
   const [header, endMark] = compressLz4(Buffer.alloc(0))
   const blocks: Buffer[] = []
-  for (let at = 0; at < section.length; ) {
+  for (let at = 0; at < section.length;) {
     const block = section.subarray(at, at + nextBlockBytes())
     blocks.push(...compressLz4(block).slice(1, -1))
     at += block.length

@@ -55,7 +55,7 @@ export class PatternAutomaton {
     const { text } = input
     const [pending, waiting]: [State[], State[]] = [[], []]
     const last = this.#isBackward ? 0 : text.length
-    for (let at = text.length - last; ; ) {
+    for (let at = text.length - last; ;) {
       const step = ++this.#step
       for (let state: State | undefined = this.#start; state !== undefined; state = pending.pop()) {
         if (state.step === step) continue

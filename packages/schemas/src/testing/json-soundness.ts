@@ -34,7 +34,7 @@ export function checkSoundness(pairCount: number, seed: string): SoundnessReport
     documents: 0,
     counterexamples: [],
   }
-  for (let done = 0; done < pairCount; ) {
+  for (let done = 0; done < pairCount;) {
     const [first, second] = samples.pair()
     if (JSON.stringify(first) === JSON.stringify(second) || ![first, second].every(isUsable)) continue
     const [one, other] = [withValidator(first), withValidator(second)]

@@ -165,7 +165,7 @@ export class SupervisedBroker implements AsyncDisposable {
   async #supervise(): Promise<void> {
     const { name, clock, timers, logger, onFailedStart } = this.#options
     const { signal } = this.#stopping
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const startedMs = clock.monotonicMs()
       this.#hasServed = false
       const why = await this.#run()

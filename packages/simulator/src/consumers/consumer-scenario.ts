@@ -91,7 +91,7 @@ class ConsumerRun {
     for (let count = 0; count < writeCount; count++) await time.until(this.#write())
     await this.#startApplication()
     if (this.#setup.cutsOff) await this.#cutOff()
-    for (const endMs = time.monotonicMs() + this.#trial.faultsMs; time.monotonicMs() < endMs; ) await this.#step()
+    for (const endMs = time.monotonicMs() + this.#trial.faultsMs; time.monotonicMs() < endMs;) await this.#step()
     this.#trial.log('no more faults')
     this.#calm.abort()
     await this.#catchUp()

@@ -166,12 +166,12 @@ class QueueRun {
       isDone = true
     })
     done.catch(() => undefined)
-    for (const endMs = this.#nowMs + WAIT_MS_MAX; !isDone; ) await this.#step(endMs)
+    for (const endMs = this.#nowMs + WAIT_MS_MAX; !isDone;) await this.#step(endMs)
     await done
   }
 
   async #runFor(ms: number): Promise<void> {
-    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) await this.#step()
+    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs;) await this.#step()
   }
 
   /** Advances the time by one step. Throws if the caller's deadline has passed. */

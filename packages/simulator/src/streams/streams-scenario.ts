@@ -88,7 +88,7 @@ async function produce(client: Client, { trial, payments }: { trial: Trial; paym
   const { timers, clock } = client.ports
   const random = trial.random('bursts')
   await using producer = new Producer(client, { deliveryTimeoutMs: RECOVERY_MS_MAX, topicTimeoutMs: RECOVERY_MS_MAX })
-  for (const endMs = clock.monotonicMs() + trial.faultsMs; clock.monotonicMs() < endMs; ) {
+  for (const endMs = clock.monotonicMs() + trial.faultsMs; clock.monotonicMs() < endMs;) {
     const length = 1 + random.below(BURST_RECORDS_MAX)
     await producer.sendBatch(
       INPUT,
@@ -101,7 +101,7 @@ async function produce(client: Client, { trial, payments }: { trial: Trial; paym
 
 async function awaitOutput(client: Client, { expected, fleet }: { expected: Output; fleet: InstanceFleet }) {
   const { timers, clock } = client.ports
-  for (const endMs = clock.monotonicMs() + RECOVERY_MS_MAX; ; ) {
+  for (const endMs = clock.monotonicMs() + RECOVERY_MS_MAX; ;) {
     await timers.sleep(CHECK_INTERVAL_MS)
     if (fleet.anomalies.length > 0) return fleet.anomalies[0]!
     // Ignore read errors, because the brokers may still be recovering.

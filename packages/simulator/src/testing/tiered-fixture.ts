@@ -101,7 +101,7 @@ export async function manifestIn({ objects, time }: SimulatedCluster): Promise<{
   readonly manifests: ManifestObjects
 } | null> {
   const keys: string[] = []
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const page = await time.until(objects.list('', { after }))
     if (page.length === 0) break
     keys.push(...page.map(({ key }) => key).filter(hasRecords))

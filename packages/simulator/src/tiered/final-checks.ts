@@ -239,7 +239,7 @@ async function readAll(topic: TopicLoad): Promise<Reading> {
 }
 
 async function sendOne(topic: TopicLoad): Promise<void> {
-  for (let isAcknowledged = false; !isAcknowledged; ) isAcknowledged = await topic.send()
+  for (let isAcknowledged = false; !isAcknowledged;) isAcknowledged = await topic.send()
 }
 
 function replicaView(id: number, partition: Partition | undefined): ReplicaView[] {

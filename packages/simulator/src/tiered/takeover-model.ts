@@ -305,7 +305,7 @@ async function expireShared({ time }: BrokerFixture): Promise<void> {
 /** Reads up to the end of the partition, or up to an offset that stays unavailable. */
 async function readAll({ time }: BrokerFixture, client: RawClient): Promise<string[]> {
   const values: string[] = []
-  for (let [offset, attempts] = [0, 0]; attempts < ATTEMPTS_MAX; ) {
+  for (let [offset, attempts] = [0, 0]; attempts < ATTEMPTS_MAX;) {
     const { errorCode, records, highWatermark } = await time.until(fetchOne(client, { offset }))
     if (errorCode === 0 && offset >= highWatermark) break
     const batches = [...batchesIn(records ?? Buffer.alloc(0))]

@@ -138,7 +138,7 @@ class TieredTrial {
       const checked = plan.isUnclean ? [] : [...topics, ...deletedTopics]
       return checked.flatMap(({ name, history }) => history.anomalies.map((anomaly) => `${anomaly} (${name})`))
     }
-    for (let steps = 0; !outcome.isDone && seen().length === 0; ) {
+    for (let steps = 0; !outcome.isDone && seen().length === 0;) {
       await cluster.time.run(STEP_MS)
       this.#inspect()
       await this.#inspectManifests()

@@ -98,7 +98,7 @@ export class Copier {
       rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS,
     } as const
     this.#consumer = await GroupConsumer.join(client, options, { signal: this.#stop.signal })
-    for (let before: unknown = null; ; ) {
+    for (let before: unknown = null; ;) {
       try {
         return await this.#copy(this.#consumer, this.#producer)
       } catch (error) {

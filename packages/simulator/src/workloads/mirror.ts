@@ -171,7 +171,7 @@ export class Mirror implements Workload {
   async #bytesOf(topicPartition: TopicPartition): Promise<Buffer> {
     const { log, logEndOffset: maxOffset } = this.#sourceOf(topicPartition)
     const parts: Buffer[] = []
-    for (let offset = 0; offset < maxOffset; ) {
+    for (let offset = 0; offset < maxOffset;) {
       const lease = await log.read({ offset, maxOffset, maxBytes: 100_000, minOneBatch: true })
       const bytes = Buffer.concat(lease.parts)
       lease.release()

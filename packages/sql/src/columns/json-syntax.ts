@@ -131,7 +131,7 @@ export function skipDigits(bytes: Buffer, start: number): number {
 export function skipString(bytes: Buffer, start: number): number {
   if (bytes[start] !== QUOTE) throw invalid()
   const { length } = bytes
-  for (let at = start + 1; at < length; ) {
+  for (let at = start + 1; at < length;) {
     const byte = bytes[at]!
     if (byte === QUOTE) return at + 1
     if (byte === BACKSLASH) at = skipEscape(bytes, at)

@@ -29,7 +29,7 @@ export class BatchReader {
     try {
       const headers = checkOf(this.#disk, path)
       let buffer = this.#buffer
-      for (let position = 0; position < bytes; ) {
+      for (let position = 0; position < bytes;) {
         const piece = readPiece(file, buffer.subarray(0, Math.min(buffer.length, bytes - position)), position)
         const { used, stopped } = visitBatches(piece, { path, position, bytes, headers }, visit)
         if (stopped) return false

@@ -60,7 +60,7 @@ function apply(values: Record<string, string>, { key, value }: { key: string; va
 async function found(log: Log, fixture: LogFixture, maxBytes: number) {
   const stable = log.lastStableOffset(log.logEndOffset, { isExact: true })
   const values: Record<string, string> = {}
-  for (let offset = log.logStartOffset; offset < stable; ) {
+  for (let offset = log.logStartOffset; offset < stable;) {
     const read = { offset, maxOffset: stable, maxBytes, minOneBatch: true }
     const lease = await fixture.finished(Promise.resolve(log.read(read)))
     const batches = lease.parts.flatMap((part) => [...batchesIn(part)])

@@ -50,7 +50,7 @@ export class ObjectListing {
     const prefix = objectPrefix(clusterId(), brokerId)
     const others = new Map<Uuid, FoundWriter>()
     let hasOwn = false
-    for (let after = prefix; ; ) {
+    for (let after = prefix; ;) {
       const page = await store.list(prefix, { after })
       if (page.length === 0) return { others: [...others.values()], hasOwn }
       for (const { key, size, modifiedMs } of page) {
@@ -81,7 +81,7 @@ export class ObjectListing {
     const prefix = writerPrefix(clusterId(), end)
     const isWanted = (number: number): boolean =>
       number < end.number && !retained.some(({ from, to }) => from <= number && number < to)
-    for (let after = prefix, isLast = end.number === 0; !isLast; ) {
+    for (let after = prefix, isLast = end.number === 0; !isLast;) {
       const page = await store.list(prefix, { after })
       const numbered = page.flatMap(({ key }) => {
         const name = parseObjectKey(clusterId(), key)

@@ -236,7 +236,7 @@ function chunksOf(batches: readonly Waiting[]): Buffer[] {
   for (let at = 0; at < bytes; at += CHUNK_BYTES) chunks.push(allocateOffHeap(Math.min(CHUNK_BYTES, bytes - at)))
   let position = 0
   for (const batch of batches) {
-    for (let done = 0; done < batch.size; ) {
+    for (let done = 0; done < batch.size;) {
       const count = batch.bytes.copy(chunks[Math.floor(position / CHUNK_BYTES)]!, position % CHUNK_BYTES, done)
       done += count
       position += count

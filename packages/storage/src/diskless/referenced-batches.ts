@@ -135,7 +135,7 @@ export class ReferencedBatches implements ObjectSource {
 
   *#runsFor(buffer: Buffer, position: number): Generator<Run> {
     let done = 0
-    for (let from = this.#firstEndingAfter(position); from < this.#batches.length && done < buffer.length; ) {
+    for (let from = this.#firstEndingAfter(position); from < this.#batches.length && done < buffer.length;) {
       const to = this.#nextElsewhere(from, position + buffer.length)
       const end = Math.min(buffer.length, this.#ends[to - 1]! - position)
       yield { from, to, into: buffer.subarray(done, end), position: position + done }

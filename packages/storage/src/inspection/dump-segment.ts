@@ -67,7 +67,7 @@ export async function* partsOf(
   fromOffset: number,
 ): AsyncGenerator<PlacedBatch | Problem> {
   const end = file.size()
-  for (let position = 0; position < end; ) {
+  for (let position = 0; position < end;) {
     const page = new Page(fromOffset)
     const range = { from: position, to: end, depth: 'whole' } as const
     position = await scanBatches(file, range, (buffer, at, here) => page.take(buffer, at, here))

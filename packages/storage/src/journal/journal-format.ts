@@ -197,7 +197,7 @@ export function groupBytesOf(header: Buffer, key: Buffer): number {
 export function parseGroup(group: Buffer): { readonly number: number; readonly entries: Entry[] } | null {
   if (crc32c(group, CHECKED_FROM, group.length) !== group.readUInt32BE(4)) return null
   const entries: Entry[] = []
-  for (let at = GROUP_HEADER_BYTES; at < group.length; ) {
+  for (let at = GROUP_HEADER_BYTES; at < group.length;) {
     const type = group.readUInt16BE(at)
     assert(
       type === BATCHES || FIRST_JOURNAL_TYPES.includes(type),

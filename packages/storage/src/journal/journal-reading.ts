@@ -58,7 +58,7 @@ async function* validGroups(file: DiskFile, key: Buffer) {
   const size = file.size()
   /** The read-ahead buffer: the bytes read so far from `position` on. */
   let ahead: Buffer = Buffer.alloc(0)
-  for (let position = 0; position < size; ) {
+  for (let position = 0; position < size;) {
     if (ahead.length === 0) ahead = await read(file, position, PIECE_BYTES)
     const groupBytes = groupBytesOf(ahead, key)
     const fits = groupBytes > 0 && position + groupBytes <= size

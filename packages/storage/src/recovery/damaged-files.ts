@@ -83,7 +83,7 @@ export class DamagedFiles {
     const copy = disk.open(`${directory}/${fileName(baseOffset, DAMAGED_SUFFIX)}.tmp`, { create: true })
     try {
       copy.truncate(0)
-      for (let position = from; position < to; ) {
+      for (let position = from; position < to;) {
         const piece = Buffer.allocUnsafe(Math.min(COPY_BYTES_MAX, to - position))
         const read = await file.read(piece, position)
         if (read === 0) break

@@ -62,7 +62,7 @@ export class ManifestObjects {
   async read(known: readonly ManifestPage[]): Promise<StoredManifest | null> {
     const { store, keyOf } = this.#options
     const key = keyOf(MANIFEST_NAME)
-    for (let earlier: string | null = null; ; ) {
+    for (let earlier: string | null = null; ;) {
       const found = await store.get(key, { position: 0, bytesMax: MANIFEST_BYTES_MAX }).catch((error: unknown) => {
         if (hasFailed(error, 'absent')) return null
         throw error

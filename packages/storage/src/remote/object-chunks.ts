@@ -66,7 +66,7 @@ export class ObjectChunks {
   /** Fills `into` with the bytes from `position` on. Rejects with ObjectStoreError. */
   async read(object: SizedObject, into: Uint8Array, position: number): Promise<void> {
     assert(position >= 0 && position + into.length <= object.bytes, 'A read must lie within its object')
-    for (let done = 0; done < into.length; ) {
+    for (let done = 0; done < into.length;) {
       const at = position + done
       const number = Math.floor(at / CHUNK_BYTES)
       const chunk = this.#take(object, number)
@@ -84,7 +84,7 @@ export class ObjectChunks {
 
   /** Like `read`, but returns false instead of waiting for the store. */
   readCached(object: SizedObject, into: Uint8Array, position: number): boolean {
-    for (let done = 0; done < into.length; ) {
+    for (let done = 0; done < into.length;) {
       const at = position + done
       const content = this.#cached(idOf(object, Math.floor(at / CHUNK_BYTES)))?.arrived
       const count = content?.copy(into, done, at % CHUNK_BYTES) ?? 0

@@ -111,7 +111,7 @@ test('a new leader adopts exactly those remote records that match its own leader
     const next = Math.max(...copied, 0) + 1
     const own = [...shared, ...Array.from({ length: random.below(20) }, () => next)]
     const segments: RemoteSegment[] = []
-    for (let from = 0; from < copied.length; ) {
+    for (let from = 0; from < copied.length;) {
       const to = Math.min(copied.length, from + 1 + random.below(8))
       segments.push(segment(from, to, epochsOf(copied, from, to)))
       from = to

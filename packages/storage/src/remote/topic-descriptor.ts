@@ -103,7 +103,7 @@ export async function* topicIdsIn(store: Pick<TimedStore, 'list'>, clusterId: st
  * ObjectStoreError.
  */
 export async function* foldersIn(store: Pick<TimedStore, 'list'>, prefix: string): AsyncGenerator<string> {
-  for (let after = prefix; ; ) {
+  for (let after = prefix; ;) {
     const page = await store.list(prefix, after === '' ? {} : { after })
     if (page.length === 0) return
     for (const { key } of page) {

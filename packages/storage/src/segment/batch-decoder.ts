@@ -161,7 +161,7 @@ function answerOf(batch: Buffer, query: Query, limits: ReadRecordsOptions): Answ
   if (query.kind === 'excerpt') return excerptOf(batch, { ...query, ...options })
   if (query.kind === 'delayed') return delayedRanges(new RecordReader(batch, options), query.rules)
   let largest: TimestampOffset | null = null
-  for (const reader = new RecordReader(batch, options); reader.next(); ) {
+  for (const reader = new RecordReader(batch, options); reader.next();) {
     const { offset, timestamp } = reader
     if (offset < query.startOffset) continue
     if (query.kind === 'first' && timestamp >= query.timestamp) return { offset, timestamp }

@@ -31,7 +31,7 @@ export interface Span {
  */
 export async function findBatch(file: DiskFile, { from, to }: Span, baseOffset: number): Promise<number | null> {
   const buffer = Buffer.allocUnsafe(Math.max(0, Math.min(READ_BYTES_MAX, to - from)))
-  for (let position = from; position + BATCH_OVERHEAD <= to; ) {
+  for (let position = from; position + BATCH_OVERHEAD <= to;) {
     const read = await file.read(buffer.subarray(0, Math.min(buffer.length, to - position)), position)
     if (read < BATCH_OVERHEAD) return null
     const piece = buffer.subarray(0, read)

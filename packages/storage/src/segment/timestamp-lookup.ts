@@ -49,7 +49,7 @@ export async function findTimestamp(
   target: TimestampTarget,
 ): Promise<TimestampOffset | null> {
   const startOffset = Math.max(target.startOffset, segment.timeIndex.lookup(target.timestamp))
-  for (let from = segment.offsetIndex.lookup(startOffset); ; ) {
+  for (let from = segment.offsetIndex.lookup(startOffset); ;) {
     let candidate: Buffer | null = null
     const range = { from, to: segment.writtenBytes, depth: 'whole', firstBytes: LOOKUP_BYTES } as const
     const position = await scanBatches(segment.file, range, (buffer, at) => {

@@ -210,7 +210,7 @@ export class TailBudget {
    * tail has needed since then.
    */
   giveBackIdle(): void {
-    for (let tail = this.#oldest; tail !== null; ) {
+    for (let tail = this.#oldest; tail !== null;) {
       // A tail that releases all its chunks leaves the list, so read its successor first.
       const { newer }: BudgetedTail = tail
       if (tail.recent) tail.recent = false
@@ -239,7 +239,7 @@ export class TailBudget {
    * evict a chunk.
    */
   #evict(bytes: number): void {
-    for (let failures = 0; failures < FAILED_EVICTIONS_MAX && this.#isOver(bytes); ) {
+    for (let failures = 0; failures < FAILED_EVICTIONS_MAX && this.#isOver(bytes);) {
       // Reuse a free chunk of the right size: it adds no memory, and new memory would cause page faults.
       if (this.#hasPooled(bytes)) return
       const oldest = this.#oldest

@@ -101,7 +101,7 @@ export class MemoryCluster implements StateAccess {
 
   /** Runs all tasks until none makes progress. */
   async settle(): Promise<void> {
-    for (let isActive = true; isActive; ) {
+    for (let isActive = true; isActive;) {
       await this.loadGlobalTables()
       isActive = false
       for (const task of this.tasks) isActive = (await this.step(task)) || isActive

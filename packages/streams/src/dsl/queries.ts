@@ -58,7 +58,7 @@ export function tableReader(access: StateAccess, state: QueriedState): TableRead
     },
     async *entries() {
       for (let partition = 0; partition < access.partitionCount(store); partition++) {
-        for (let from: StoreKey | null = ROWS; from !== null; ) {
+        for (let from: StoreKey | null = ROWS; from !== null;) {
           const response = await access.read(store, { partition, request: encodeValue({ from }) })
           const [rows, isLast] = decodeValue(response) as RowPage
           for (const [storeKey, stored] of rows) {

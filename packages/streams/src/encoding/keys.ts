@@ -108,7 +108,7 @@ export function* scan(
   range: { from: StoreKey; to: StoreKey },
   limit = PAGE_ENTRIES,
 ): Generator<[StoreKey, unknown]> {
-  for (let { from } = range; ; ) {
+  for (let { from } = range; ;) {
     const page = store.range({ from, to: range.to, limit })
     yield* page
     if (page.length < limit) return

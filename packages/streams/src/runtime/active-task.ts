@@ -288,7 +288,7 @@ export class ActiveTask {
     const { reader } = input
     let records: ConsumerRecord[] = []
     try {
-      for (let bytes = 0; records.length < QUEUED_RECORDS_MAX && bytes < FED_BYTES_MAX; ) {
+      for (let bytes = 0; records.length < QUEUED_RECORDS_MAX && bytes < FED_BYTES_MAX;) {
         const batch = reader.next()
         if (batch === null) break
         bytes += batch.sizeBytes

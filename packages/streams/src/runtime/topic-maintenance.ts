@@ -67,7 +67,7 @@ export class TopicMaintenance {
     const context = this.#context
     const { clock, timers } = context.client.ports
     const confirms = context.topology.growingTopics.length > 0 && context.settings.until === undefined
-    for (let dueMs = clock.monotonicMs() + INTERVAL_MS; !signal.aborted; ) {
+    for (let dueMs = clock.monotonicMs() + INTERVAL_MS; !signal.aborted;) {
       await pause(confirms ? CONFIRM_MS : INTERVAL_MS, { timers, signal })
       try {
         if (confirms && (await this.#confirm(signal)) && clock.monotonicMs() < dueMs) continue

@@ -62,7 +62,7 @@ async function run(random: Random): Promise<number> {
   const first = cluster.tasks[0]!
   for (let index = 0; index < RECORDS; index++) cluster.append('l', { key: `${random.below(KEYS)}`, value: 'x' })
   let overlapCount = 0
-  for (let offset = 0; offset < RECORDS; ) {
+  for (let offset = 0; offset < RECORDS;) {
     const choice = random.below(200)
     if (choice < 30 || first.running === null) cluster.process(first, 1 + random.below(3))
     else if (choice < 45) first.running.task.beginCheckpoint({ isFinal: random.below(4) === 0 })

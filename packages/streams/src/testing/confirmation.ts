@@ -9,7 +9,7 @@ export function confirmationIn(error: unknown): string | undefined {
 export async function acceptingStaleState(
   run: (options: { confirmChange: string }) => Promise<unknown>,
 ): Promise<void> {
-  for (let confirmChange = ''; ; ) {
+  for (let confirmChange = ''; ;) {
     try {
       await run({ confirmChange })
       return

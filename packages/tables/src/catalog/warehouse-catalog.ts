@@ -71,7 +71,7 @@ export class WarehouseCatalog implements Catalog {
   async list(): Promise<string[]> {
     const store = await this.#storage.storeAt(this.#uri)
     const names: string[] = []
-    for (let page = await store.list(''); page.length > 0; ) {
+    for (let page = await store.list(''); page.length > 0;) {
       const folders = new Set(page.filter(({ key }) => key.includes('/')).map(({ key }) => key.split('/')[0]!))
       for (const name of folders)
         if (/^[\w.=-]+$/.test(name) && (await this.#versions(name)).length > 0) names.push(name)

@@ -115,7 +115,7 @@ export class RecordWriter {
    * have outgrown a column that may be retyped, it writes no further records, and returns them with that column.
    */
   async write(records: readonly ConsumerRecord[]): Promise<Interruption | null> {
-    for (let start = 0; start < records.length; ) {
+    for (let start = 0; start < records.length;) {
       const rest = records.slice(start)
       const fitted = await this.#fitEvolving(rest)
       if ('path' in fitted) return { outgrown: fitted, rest }

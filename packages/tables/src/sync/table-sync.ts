@@ -93,7 +93,7 @@ export class TableSync {
     const { client, signal, endsCaughtUp, commitIntervalMs } = this.#options
     const { clock, timers } = client.ports
     const maintain = (): Promise<void> => withPermit(this.#maintenance, () => sync.maintain())
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       const beganMs = clock.monotonicMs()
       try {
         const concurrency = (): number => Math.min(CYCLES_MAX, this.#syncs.size)

@@ -103,7 +103,7 @@ class Race {
       store: intercepted(lake.store, around),
       http: (request) => around(() => lake.server.http(request)),
     })
-    for (let table: TopicTable | undefined; ; ) {
+    for (let table: TopicTable | undefined; ;) {
       try {
         table ??= await tables.open('orders', { ...OPEN, rejectedLayout: BRIEF })
         const left = RECORDS - ((await table.refresh()).offsets.get(0) ?? 0)

@@ -16,7 +16,7 @@ export class DerError extends Error {
 /** Returns the consecutive values in `bytes`. Throws DerError. */
 export function derValues(bytes: Buffer): DerValue[] {
   const values: DerValue[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const { start, end } = extentAt(bytes, at)
     values.push({ tag: bytes[at]!, content: bytes.subarray(start, end) })
     at = end

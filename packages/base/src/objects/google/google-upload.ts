@@ -88,7 +88,7 @@ export class GoogleUpload {
   ): Promise<SentPart & { readonly reply: Reply }> {
     const { size, onUnknownOutcome } = this.#upload
     const end = position + content.length
-    for (let start = position; ; ) {
+    for (let start = position; ;) {
       const request: RestRequest = {
         method: 'PUT',
         path: session,

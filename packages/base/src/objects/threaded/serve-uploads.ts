@@ -51,7 +51,7 @@ async function outcomeOf(
 /** Resolves with less if the file has been truncated. */
 async function readAt({ descriptor, fileBytes, rest }: UploadStart, { into, position }: Read): Promise<number> {
   const fromFile = Math.max(0, Math.min(into.length, fileBytes - position))
-  for (let done = 0; done < fromFile; ) {
+  for (let done = 0; done < fromFile;) {
     // A blocking read of a disk that hangs would also stop the uploads from all other disks.
     const count = await readOnce(descriptor, into.subarray(done, fromFile), position + done)
     if (count === 0) return done

@@ -62,7 +62,7 @@ async function readAll(
   readAfter: (id: string) => Promise<unknown>,
   onValue: (value: Buffer | string) => void,
 ): Promise<void> {
-  for (let reply = (await readAfter('0')) as ReadReply; reply !== null; ) {
+  for (let reply = (await readAfter('0')) as ReadReply; reply !== null;) {
     const [, entries] = reply[0]!
     const next = readAfter(String(entries.at(-1)![0]))
     for (const [, fields] of entries) onValue(fields[1]!)

@@ -152,7 +152,7 @@ class Metadata {
 
   /** Applies plans one after the other, as the controller does. Returns the number of commits. */
   reconcile({ isGraceOver = true } = {}): number {
-    for (let commits = 0; commits < 100; ) {
+    for (let commits = 0; commits < 100;) {
       const sets = livenessPlan(this.image, { config: this.#config, isGraceOver, seenSessions: new Map() })
       if (sets.length === 0) return commits
       for (const set of sets) this.write(set)

@@ -90,7 +90,7 @@ export class Reconciler {
   async reconcile(): Promise<boolean> {
     const { writer, watcher, epoch, transfers, timers } = this.#options
     let isPrepared = false
-    for (let unknown = 0; unknown < UNKNOWN_MAX; ) {
+    for (let unknown = 0; unknown < UNKNOWN_MAX;) {
       if (this.isOver) return true
       if (writer.isStale && !(await writer.catchUpInTime())) return false
       if (this.isOver) return true

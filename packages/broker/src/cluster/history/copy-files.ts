@@ -75,7 +75,7 @@ function readCopy(disk: Disk, path: string): StoredCopy | null {
 }
 
 function* payloadsIn(bytes: Buffer): Generator<Payload> {
-  for (let at = 0, checksum = 0; at + HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0, checksum = 0; at + HEADER_BYTES <= bytes.length;) {
     const end = at + HEADER_BYTES + bytes.readUInt32BE(at)
     const payload = bytes.subarray(at + HEADER_BYTES, end)
     if (payload.length === 0 || end > bytes.length) return

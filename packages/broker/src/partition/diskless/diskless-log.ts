@@ -194,7 +194,7 @@ function within({ parts }: ReadLease, { maxBytes, minOneBatch, maxOffset }: Omit
   const batches: Buffer[] = []
   let bytes = 0
   for (const part of parts) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       const next = nextBatchAt(part, at)
       bytes += readableBytes(part, at)
       const isFirst = batches.length === 0 && minOneBatch

@@ -481,7 +481,7 @@ test('retains an unknown object for the full quarantine period across sweeps and
     const w = await fixture()
     await w.put(0, { id: OTHER })
     let { sweep } = w
-    for (let elapsedMs = 0; elapsedMs < QUARANTINE_MS; ) {
+    for (let elapsedMs = 0; elapsedMs < QUARANTINE_MS;) {
       await sweep.run()
       assert.equal((await w.left()).length, 1)
       if (random.below(2) === 0) sweep = w.start()

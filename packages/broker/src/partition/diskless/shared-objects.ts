@@ -207,7 +207,7 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   async #readCached(key: string, into: Uint8Array, position: number): Promise<boolean> {
-    for (let done = 0; done < into.length; ) {
+    for (let done = 0; done < into.length;) {
       const at = position + done
       const inChunk = at % CHUNK_BYTES
       const part = into.subarray(done, done + CHUNK_BYTES - inChunk)

@@ -128,7 +128,7 @@ export class DamagedReplicas {
     const check = (offset: number) => this.#options.peers.check(leader, { topicId, index, offset })
     const obstacle = this.#obstacles.get(damage)
     if (obstacle !== undefined && (await check(obstacle)) === null) return false
-    for (let offset = damage.segmentOffset; offset < highWatermark; ) {
+    for (let offset = damage.segmentOffset; offset < highWatermark;) {
       const next = await check(offset)
       if (next === null) this.#obstacles.set(damage, offset)
       if (next === null || !partition.log.isUsable || partition.image.leader !== leader) return false

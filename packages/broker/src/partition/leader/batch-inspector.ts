@@ -296,7 +296,7 @@ export class RequestInspections {
   /** Inspects the first few waiting batches. */
   async #inspectSome(): Promise<Inspection[]> {
     const batches: InspectionInput['batches'][number][] = []
-    for (let total = 0; total < JOB_BYTES_MAX && batches.length < this.#waiting.length; ) {
+    for (let total = 0; total < JOB_BYTES_MAX && batches.length < this.#waiting.length;) {
       const { bytes, rules } = this.#waiting[batches.length]!
       batches.push({ bytes, rules })
       total += bytes.length

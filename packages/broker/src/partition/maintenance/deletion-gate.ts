@@ -54,7 +54,7 @@ export class DeletionGate implements Disposable {
    */
   async permits(directory: string, sinceMs: number): Promise<boolean> {
     const neededMs = Math.max(sinceMs, this.#options.clock.monotonicMs() - CONFIRMATION_AGE_MS_MAX)
-    for (let waits = 0; this.#state === 'open' && this.#currentAtMs < neededMs; ) {
+    for (let waits = 0; this.#state === 'open' && this.#currentAtMs < neededMs;) {
       assert(++waits <= 2, 'Only the first confirmation that a round awaits can predate it')
       if (this.#confirming === null) void this.#confirm()
       await this.#confirming!.promise

@@ -338,7 +338,7 @@ export class LogRetention implements AsyncDisposable {
   async #decide({ belowOffset, directory, partition, sinceMs }: Check): Promise<Decision | null> {
     const appliesLimits = belowOffset === null && (await partition.mayDelete(sinceMs))
     const { log } = partition
-    for (let queried = -1; log.changes.canShrink; ) {
+    for (let queried = -1; log.changes.canShrink;) {
       const { nowMs, deletionMs } = deletionTime(this.#options.clock)
       const hasRemote = partition.tiering.isEnabled && partition.tiering.remote !== null
       const segments = hasRemote ? datedByClosing(log.retainedSegments, nowMs) : log.retainedSegments

@@ -37,7 +37,7 @@ async function filled(seed: string) {
 
 async function contentOf(fixture: PartitionsFixture, log: Log = fixture.find(ID).log): Promise<string> {
   let content = `${log.logStartOffset}: `
-  for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
+  for (let offset = log.logStartOffset; offset < log.logEndOffset;) {
     const request = { offset, maxOffset: log.logEndOffset, maxBytes: 1, minOneBatch: true }
     const lease = await fixture.until(Promise.resolve(log.read(request)))
     content += Buffer.concat(lease.parts).toString('hex')

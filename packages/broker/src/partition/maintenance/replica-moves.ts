@@ -192,7 +192,7 @@ export class ReplicaMoves implements AsyncDisposable {
   async #run(): Promise<void> {
     const { timers } = this.#options
     const { signal } = this.#stop
-    for (let hasWorked = true; this.#moves.size > 0 && !signal.aborted; ) {
+    for (let hasWorked = true; this.#moves.size > 0 && !signal.aborted;) {
       await pause(hasWorked ? 0 : RECHECK_MS, { timers, signal })
       hasWorked = false
       for (const move of [...this.#moves.values()]) {

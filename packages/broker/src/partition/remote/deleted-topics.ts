@@ -126,7 +126,7 @@ export class DeletedTopicSweep {
     }
     let count = 0
     let failure: unknown = null
-    for (let after = prefix; ; ) {
+    for (let after = prefix; ;) {
       const page = await store.list(prefix, { after })
       if (page.length === 0) break
       // Other tools can create keys that the store rejects, such as folder markers.

@@ -350,7 +350,7 @@ export class RemoteLog implements RemoteRecords {
    */
   async *list(afterName = ''): AsyncGenerator<readonly ObjectEntry[]> {
     const { prefix } = this
-    for (let after = prefix + afterName; ; ) {
+    for (let after = prefix + afterName; ;) {
       const page = await this.parts.store.list(prefix, { after })
       if (page.length === 0) return
       yield page.map((entry) => ({ ...entry, key: entry.key.slice(prefix.length) }))

@@ -16,7 +16,7 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
   const { log } = partition
   let isPermitted = false
   // The log of a recovering leader may be stale, and does not grow.
-  for (let lookedUp = -1; remote.leads(leaderEpoch) && !partition.recovery.isActive; ) {
+  for (let lookedUp = -1; remote.leads(leaderEpoch) && !partition.recovery.isActive;) {
     const { segments, localFrom, copied } = allSegments(remote)
     const { logStartOffset, highWatermark } = partition
     const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }

@@ -96,7 +96,7 @@ export class TruncatedRecords {
     const maxOffset = log.logEndOffset
     const maxBytes = references ? REFERENCES_BYTES_MAX : CHUNK_BYTES_MAX
     let position = 0
-    for (let next = offset; isWanted(); ) {
+    for (let next = offset; isWanted();) {
       // Retention may delete the oldest records meanwhile.
       next = Math.max(next, log.logStartOffset)
       if (next >= maxOffset) return true

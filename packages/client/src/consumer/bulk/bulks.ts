@@ -85,7 +85,7 @@ export class Bulks {
   /** Adds all of the batch's records, or throws RecordFormatError or DecompressionError and adds none. */
   add(batch: FetchedBatch, nowMs: number): void {
     const records = batch.records()
-    for (let from = 0; from < records.length; ) {
+    for (let from = 0; from < records.length;) {
       const last = this.#queue.at(-1)
       const bulk = last === undefined || last.isSealed ? this.#open(nowMs) : last
       let until = from

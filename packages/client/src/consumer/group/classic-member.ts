@@ -260,7 +260,7 @@ export class ClassicMember {
 
   async #heartbeat(signal: AbortSignal): Promise<void> {
     const { heartbeatIntervalMs: intervalMs, lane } = this.#options
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       const waitMs = failures === 0 ? this.#session.untilHeartbeatMs : Math.min(intervalMs, this.#backoffMs(failures))
       await this.#session.due.sleep(waitMs, signal)
       try {
@@ -277,7 +277,7 @@ export class ClassicMember {
 
   /** The pending JoinGroup blocks the member's own connection. Errors are ignored, because the join reports them. */
   async #heartbeatInJoin(signal: AbortSignal): Promise<void> {
-    for (let hasFailed = false; ; ) {
+    for (let hasFailed = false; ;) {
       const waitMs = hasFailed ? this.#options.heartbeatIntervalMs : this.#session.untilHeartbeatMs
       await this.#session.due.sleep(waitMs, signal)
       hasFailed = (await this.#sendHeartbeat('main', signal).catch(() => null)) === null

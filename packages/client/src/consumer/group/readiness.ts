@@ -24,7 +24,7 @@ export interface ReadinessOptions {
 export async function untilAssigned(member: GroupMember, options: ReadinessOptions): Promise<void> {
   const { partitions } = member
   const { activeTime } = options
-  for (let sinceMs = activeTime.monotonicMs(); ; ) {
+  for (let sinceMs = activeTime.monotonicMs(); ;) {
     if (member.end !== null) throw member.end
     const { areAssigned } = partitions
     if (areAssigned && (!options.needsPositions || partitions.all.every(({ position }) => position !== null))) return

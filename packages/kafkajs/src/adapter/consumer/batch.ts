@@ -90,7 +90,7 @@ function decodeInto(messages: Api.KafkaMessage[], { bytes, fromOffset }: { bytes
   }
   // Consecutive records often have the same timestamp, and printing it is slow.
   let [timestampMs, timestamp] = [header.baseTimestampMs, batchContext.firstTimestamp]
-  for (const reader = new RecordReader(bytes); reader.next(); ) {
+  for (const reader = new RecordReader(bytes); reader.next();) {
     const { offset, cursor } = reader
     if (offset < fromOffset) continue
     if (reader.timestamp !== timestampMs) {

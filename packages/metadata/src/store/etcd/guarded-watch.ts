@@ -193,7 +193,7 @@ export async function* readWatch(
 
 /** Groups successive events of the same revision. */
 function* byRevision(events: readonly Event[]): Generator<[revision: number, events: readonly Event[]]> {
-  for (let start = 0; start < events.length; ) {
+  for (let start = 0; start < events.length;) {
     const revision = revisionOf(events[start]!)
     let end = start + 1
     while (end < events.length && revisionOf(events[end]!) === revision) end++

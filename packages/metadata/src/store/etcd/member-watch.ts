@@ -29,7 +29,7 @@ async function watch(options: Options & { readonly address: string }, signal: Ab
   const { address, timers, logger } = options
   const task = taskFields('metadata-member', address)
   const connection = await openConnection(options)
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     await pause(PROBE_INTERVAL_MS, { timers, signal })
     const fault = await faultOf(connection, signal)
     if (signal.aborted) return connection.close()

@@ -64,7 +64,7 @@ export class LeaseRounds {
     const { leases, clock, timers } = this.#options
     let tickMs = leases.tickedAtMs()
     let seenMs = clock.monotonicMs()
-    for (let isStalled = false; !signal.aborted; ) {
+    for (let isStalled = false; !signal.aborted;) {
       // When the ticks resume, little of the TTL may be left, so the thread does not wait for a whole round.
       await timers.sleep(lease.ttlMs / (isStalled ? ROUNDS ** 2 : ROUNDS), { signal })
       const nowMs = clock.monotonicMs()

@@ -87,7 +87,7 @@ export class MemoryStore implements MetadataStore {
   async *watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
     const ended = AbortSignal.any([signal, this.#disposed.signal])
     ended.addEventListener('abort', () => this.#wake(), { once: true })
-    for (let at = after; !ended.aborted; ) {
+    for (let at = after; !ended.aborted;) {
       const oldest = this.#content.history[0]?.revision ?? this.#content.revision + 1
       if (at + 1 < oldest) {
         yield { type: 'compacted' }

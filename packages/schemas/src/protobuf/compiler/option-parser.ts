@@ -41,7 +41,7 @@ function parseLiteral(tokens: Tokens): Literal {
 function aggregateText(tokens: Tokens): string {
   let text = ''
   let end = 0
-  for (let depth = 1; ; ) {
+  for (let depth = 1; ;) {
     if (tokens.current.kind === 'end') tokens.unexpected('"}"')
     const token = tokens.next()
     if (token.text === '{') depth++

@@ -129,7 +129,7 @@ class LibraryRun {
 
   async #addJobs(): Promise<void> {
     const random = this.#context.trial.random('jobs')
-    for (let count = 0; await this.#wait(random.below(900)); ) {
+    for (let count = 0; await this.#wait(random.below(900));) {
       for (let left = random.below(12) === 0 ? BURST_JOBS : 1; left > 0; left--)
         this.#track(this.#add({ name: `job-${count++}`, kind: KINDS[random.below(KINDS.length)]! }, random))
     }
@@ -264,7 +264,7 @@ class LibraryRun {
     const { catchUpMs } = plan
     if (catchUpMs === null) return
     const options = { name: 'sweeps', everyMs: SLOT_MS, catchUpMs }
-    for (let stoppedMs: number | null = null; await this.#wait(3_000); ) {
+    for (let stoppedMs: number | null = null; await this.#wait(3_000);) {
       const startMs = cluster.time.monotonicMs()
       const schedule = await this.#queue.schedule({ name: 'sweep', kind: 'good' }, options).catch(() => null)
       if (schedule !== null && stoppedMs !== null)

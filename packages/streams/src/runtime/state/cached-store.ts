@@ -259,7 +259,7 @@ export function savedView(copy: StoreCopy, codec: StoreCodec): ReadonlyStore {
 
 /** Reads rows in pages of increasing size, because tombstones in the cache may hide many rows. */
 function* rowsOf(copy: StoreCopy, range: StoreRange): Generator<[StoreKey, Buffer], void, void> {
-  for (let page = range; ; ) {
+  for (let page = range; ;) {
     const rows = copy.range(page)
     yield* rows
     if (rows.length < page.limit) return
