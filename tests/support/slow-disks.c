@@ -10,7 +10,7 @@
 // Returns whether the disk hangs.
 static int delay_once(int fd) {
   FILE *delays = fopen(getenv("SLOW_DISKS"), "re");
-  if (delays == NULL) return 0;
+  if (delays == nullptr) return 0;
   int hangs = 0;
   char link[64], path[4096] = "", directory[4096];
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);

@@ -4,7 +4,7 @@
  */
 import { realpathSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
-import { succeed } from './processes.ts'
+import { compileC } from './c-compiler.ts'
 import { TempDirectory } from './temp-directory.ts'
 
 export class SlowDisks implements Disposable {
@@ -16,7 +16,7 @@ export class SlowDisks implements Disposable {
   static async build(): Promise<SlowDisks> {
     const disks = new SlowDisks()
     const source = join(import.meta.dirname, 'slow-disks.c')
-    await succeed('cc', ['-shared', '-fPIC', '-o', disks.environment.LD_PRELOAD, source])
+    await compileC(['-shared', '-fPIC', '-o', disks.environment.LD_PRELOAD, source])
     return disks
   }
 

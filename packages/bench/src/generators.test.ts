@@ -6,8 +6,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { Broker } from '@ottla/broker'
 import { listOffsets, openClient } from '@ottla/client'
 import { createTopics, listGroupOffsets, listGroups } from '@ottla/client/admin'
+import { compileC } from '../../../tests/support/c-compiler.ts'
 import { waitUntil } from '../../../tests/support/wait-until.ts'
-import { numberOf, runCommand } from './child.ts'
+import { numberOf } from './child.ts'
 import { fetchErrorAt, fetchFrame, fetchOffsetAt, fetchRecordsAt, produceErrorAt, produceFrame } from './frames.ts'
 import { GeneratorSession } from './generator-session.ts'
 import { prepareProduce } from './loads/replay.ts'
@@ -192,6 +193,6 @@ describe('load generators against an in-memory broker', () => {
       (name) => name.endsWith('.c') && existsSync(`/usr/include/${OPTIONAL_HEADERS[name] ?? 'stdio.h'}`),
     )
     const flags = ['-fsyntax-only', '-Wall', '-Wextra', '-Wpedantic', '-Werror']
-    for (const name of sources) await runCommand('cc', [...flags, `${loadDirectory}${name}`], { timeoutMs: 60_000 })
+    for (const name of sources) await compileC([...flags, `${loadDirectory}${name}`])
   })
 })

@@ -1,6 +1,7 @@
 /** Compiles the programs in load/ that are written in C. On Debian it installs missing packages if the user is root. */
+
+import { compileC } from '../../../tests/support/c-compiler.ts'
 import { installMissing, type ToolName } from '../../../tests/support/debian.ts'
-import { runCommand } from './child.ts'
 import { loadDirectory } from './paths.ts'
 
 export type Generator = 'replay' | 'steady' | 'latency' | 'warm-pages' | 'floor' | 'append' | 'waits' | 'volume'
@@ -23,15 +24,14 @@ const PROGRAMS: Readonly<Record<Generator, Program>> = {
   floor: { sources: ['crc32c'], libraries: [], tools: ['gcc'] },
 }
 const COMPILER_FLAGS = ['-O2', '-Wall', '-Wextra', '-Wpedantic']
-const COMPILE_MS_MAX = 60_000
 
-/** Compiles a program into the existing `directory`, and returns its path. Rejects with CommandError. */
+/** Compiles a program into the existing `directory`, and returns its path. */
 export async function compile(name: Generator, directory: string): Promise<string> {
   const { sources, libraries, tools } = PROGRAMS[name]
   // The result is not checked here, because compilation fails if the packages are missing.
   await installMissing(tools)
   const path = `${directory}/${name}`
   const files = [name, 'wire', ...sources].map((source) => `${loadDirectory}${source}.c`)
-  await runCommand('cc', [...COMPILER_FLAGS, '-o', path, ...files, ...libraries], { timeoutMs: COMPILE_MS_MAX })
+  await compileC([...COMPILER_FLAGS, '-o', path, ...files, ...libraries])
   return path
 }

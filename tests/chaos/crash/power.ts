@@ -6,8 +6,7 @@
 import { existsSync, readdirSync, readFileSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { assert } from '@ottla/base'
-import { run } from '../../support/processes.ts'
+import { compileC } from '../../support/c-compiler.ts'
 
 const SOURCE = fileURLToPath(new URL('synced-sizes.c', import.meta.url))
 const LOSING = /(\/\d{20}\.log|\/\.ottla_journal_[^/]*)$/
@@ -27,8 +26,7 @@ export class Power {
   /** Compiles the library beside the data directory. */
   static async on(dataDir: string): Promise<Power> {
     const [library, notes] = [`${dataDir}.so`, `${dataDir}.synced`]
-    const { exitCode, errors } = await run('cc', ['-shared', '-fPIC', '-o', library, SOURCE, '-ldl'])
-    assert(exitCode === 0, `Cannot compile ${SOURCE}: ${errors}`)
+    await compileC(['-shared', '-fPIC', '-o', library, SOURCE, '-ldl'])
     const wrapper = ['env', `LD_PRELOAD=${library}`, `SYNCED_SIZES=${notes}`, `SYNCED_DIRECTORY=${dataDir}`]
     return new Power({ wrapper, notes, dataDir })
   }

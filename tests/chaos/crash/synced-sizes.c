@@ -85,7 +85,7 @@ int syncfs(int fd) {
   glob_t found = {0};
   struct stat segment;
   snprintf(pattern, sizeof pattern, "%s/*/*.log", directory);
-  glob(pattern, 0, NULL, &found);
+  glob(pattern, 0, nullptr, &found);
   FILE *text = open_memstream(&lines, &bytes);
   for (size_t at = 0; at < found.gl_pathc; at++)
     if (stat(found.gl_pathv[at], &segment) == 0) fprintf(text, "+%ld %s\n", (long)segment.st_size, found.gl_pathv[at]);

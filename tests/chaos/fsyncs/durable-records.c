@@ -28,11 +28,11 @@ static struct record {
 static size_t record_count;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-__attribute__((constructor)) static void map_records(void) {
+[[gnu::constructor]] static void map_records(void) {
   struct stat file;
   int fd = open(getenv("DURABLE_RECORDS"), O_RDWR);
   if (fd < 0 || fstat(fd, &file) != 0) abort();
-  records = mmap(NULL, file.st_size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+  records = mmap(nullptr, file.st_size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
   if (records == MAP_FAILED) abort();
   record_count = file.st_size / sizeof *records;
   close(fd);

@@ -1,7 +1,7 @@
 /** Observes from outside which brokers have fsynced a record, with the library durable-records.c. */
 import { closeSync, ftruncateSync, openSync, readSync } from 'node:fs'
 import { join } from 'node:path'
-import { succeed } from '../../support/processes.ts'
+import { compileC } from '../../support/c-compiler.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 
 /** The size of the library's `struct record`, which starts with `is_durable`. */
@@ -24,7 +24,7 @@ export class DurableRecords implements Disposable {
   static async build(brokerIds: readonly number[], recordsMax: number): Promise<DurableRecords> {
     const records = new DurableRecords()
     const source = join(import.meta.dirname, 'durable-records.c')
-    await succeed('cc', ['-O2', '-shared', '-fPIC', '-o', records.library, source, '-ldl', '-pthread'])
+    await compileC(['-O2', '-shared', '-fPIC', '-o', records.library, source, '-ldl', '-pthread'])
     for (const id of brokerIds) {
       const descriptor = openSync(records.fileOf(id), 'w+')
       ftruncateSync(descriptor, recordsMax * RECORD_BYTES)

@@ -6,11 +6,11 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { systemClock } from '@ottla/base/time'
 import { type MetadataStore, StoreUnavailable } from '@ottla/metadata'
+import { compileC } from '../../support/c-compiler.ts'
 import { needs } from '../../support/debian.ts'
 import { committed, committedInTheEnd, put, valuesUntil } from '../../support/etcd-store.ts'
 import { PostgresServer } from '../../support/postgres-process.ts'
 import { openPostgres, postgresUrl } from '../../support/postgres-store.ts'
-import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { outlast, waitUntil } from '../../support/wait-until.ts'
 import { TcpProxy } from '../etcd/tcp-proxy.ts'
@@ -136,7 +136,7 @@ describe('faults of PostgreSQL', { ...(await needs('postgresql', 'gcc')), concur
     using directory = new TempDirectory('clock')
     chmodSync(directory.path, 0o755)
     const library = directory.of('shifted-clock.so')
-    await succeed('cc', ['-shared', '-fPIC', '-o', library, `${import.meta.dirname}/shifted-clock.c`])
+    await compileC(['-shared', '-fPIC', '-o', library, `${import.meta.dirname}/shifted-clock.c`])
     const shiftClock = (days: number) =>
       renameSync(directory.write('next', [`${days * 86_400}`]), directory.of('shift'))
     shiftClock(0)

@@ -5,6 +5,7 @@ import { release, tmpdir } from 'node:os'
 import { test } from 'node:test'
 import { syncfsObjection } from '@ottla/base/testing/internals.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { compileC } from '../../support/c-compiler.ts'
 import { needs } from '../../support/debian.ts'
 import { succeed } from '../../support/processes.ts'
 import { batchOf, connect, createTopic, endOffset, produce } from '../../support/requests.ts'
@@ -77,7 +78,7 @@ test('after one failed syncfs, each file gets its fsync', options, async () => {
 test('a broker serves under a filter that kills for syncfs, and says what it does instead', options, async () => {
   using directory = new TempDirectory('syncfs')
   const program = directory.of('kill-on-call')
-  await succeed('cc', ['-o', program, `${import.meta.dirname}/kill-on-call.c`])
+  await compileC(['-o', program, `${import.meta.dirname}/kill-on-call.c`])
   const log = await writeAndRestart(directory.of('data'), [program, 'syncfs'])
   assert.match(log, /instead of with syncfs: a system call filter kills the process/)
 })

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { compileC } from '../../support/c-compiler.ts'
 import { needs } from '../../support/debian.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
-import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
@@ -24,7 +24,7 @@ for (const [call, expected] of [
     async () => {
       using directory = new TempDirectory('filter')
       const program = directory.of('kill-on-call')
-      await succeed('cc', ['-o', program, `${import.meta.dirname}/kill-on-call.c`])
+      await compileC(['-o', program, `${import.meta.dirname}/kill-on-call.c`])
       await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), wrapper: [program, call] })
       await waitUntil('the log line', () => broker.sendfileLine !== undefined)
       assert.match(broker.sendfileLine!, expected)

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { compileC } from '../../support/c-compiler.ts'
 import { needs } from '../../support/debian.ts'
-import { succeed } from '../../support/processes.ts'
 import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -42,7 +42,7 @@ test(
   async () => {
     using directory = new TempDirectory('writeback')
     const program = directory.of('kill-on-call')
-    await succeed('cc', ['-o', program, `${import.meta.dirname}/kill-on-call.c`])
+    await compileC(['-o', program, `${import.meta.dirname}/kill-on-call.c`])
     await using broker = await BrokerProcess.start({
       dataDir: directory.of('data'),
       wrapper: [program, 'sync_file_range'],

@@ -53,7 +53,7 @@ static void *replicate(void *opaque) {
     now = monotonic_seconds();
     for (size_t record = from; record < to; record++) add_time(&replica->ms, (now - due_at(load, record)) * 1000);
   }
-  return NULL;
+  return nullptr;
 }
 
 static struct load parse(int argc, char **argv) {
@@ -67,7 +67,7 @@ static struct load parse(int argc, char **argv) {
     else if (option == 'r') load.rate = number_argument('r', optarg, 1);
     else fail("See the header comment of append.c for the options");
   }
-  if (load.directory == NULL || load.replicas == 0 || load.records == 0 || load.bytes == 0) fail("-d, -c, -n and -s are needed");
+  if (load.directory == nullptr || load.replicas == 0 || load.records == 0 || load.bytes == 0) fail("-d, -c, -n and -s are needed");
   if (load.replicas > REPLICAS_MAX) fail("At most %d replicas", REPLICAS_MAX);
   return load;
 }
@@ -84,7 +84,7 @@ int main(int argc, char **argv) {
   struct load load = parse(argc, argv);
   struct replica replicas[REPLICAS_MAX];
   load.values = malloc(load.group_max * load.bytes);
-  if (load.values == NULL) fail("Out of memory for the records");
+  if (load.values == nullptr) fail("Out of memory for the records");
   memset(load.values, 'x', load.group_max * load.bytes);
   for (size_t i = 0; i < load.replicas; i++) replicas[i] = open_replica(&load, i);
   /* By default, the kernel may extend a sleep by 50 µs of timer slack. */
@@ -93,9 +93,9 @@ int main(int argc, char **argv) {
   double cpu_before = cpu_seconds();
   load.start = monotonic_seconds();
   for (size_t i = 0; i < load.replicas; i++) {
-    if (pthread_create(&replicas[i].thread, NULL, replicate, &replicas[i]) != 0) fail("Cannot start a thread");
+    if (pthread_create(&replicas[i].thread, nullptr, replicate, &replicas[i]) != 0) fail("Cannot start a thread");
   }
-  for (size_t i = 0; i < load.replicas; i++) pthread_join(replicas[i].thread, NULL);
+  for (size_t i = 0; i < load.replicas; i++) pthread_join(replicas[i].thread, nullptr);
   printf("{\"seconds\":%.6f,\"cpuSeconds\":%.6f,", monotonic_seconds() - load.start, cpu_seconds() - cpu_before);
 
   struct times *slowest = &replicas[0].ms;

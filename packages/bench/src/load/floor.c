@@ -104,7 +104,7 @@ static void read_requests(struct client *client) {
 
 /* The responses are so small that the socket always accepts them. */
 static void respond(struct client *client) {
-  if (client == NULL || client->responses_due == 0) return;
+  if (client == nullptr || client->responses_due == 0) return;
   if (client->responses_due > IN_FLIGHT_MAX) fail("More than %d requests are in flight", IN_FLIGHT_MAX);
   size_t size = client->responses_due * RESPONSE_BYTES;
   ssize_t sent = write(client->fd, responses, size);
@@ -114,7 +114,7 @@ static void respond(struct client *client) {
 
 static void accept_client(int listener, int epoll) {
   struct client *client = calloc(1, sizeof *client);
-  client->fd = accept(listener, NULL, NULL);
+  client->fd = accept(listener, nullptr, nullptr);
   if (client->fd < 0) fail("Cannot accept: %s", strerror(errno));
   client->input = malloc(INPUT_BYTES);
   epoll_ctl(epoll, EPOLL_CTL_ADD, client->fd, &(struct epoll_event){.events = EPOLLIN, .data.ptr = client});
@@ -124,7 +124,7 @@ static void serve_turn(int listener, int epoll) {
   struct epoll_event events[EVENTS_MAX];
   int ready = epoll_wait(epoll, events, EVENTS_MAX, -1);
   for (int i = 0; i < ready; i++) {
-    if (events[i].data.ptr == NULL) accept_client(listener, epoll);
+    if (events[i].data.ptr == nullptr) accept_client(listener, epoll);
     else read_requests(events[i].data.ptr);
   }
   if (has_unsynced_request && fdatasync(journal.fd) != 0) fail("Cannot fsync: %s", strerror(errno));
@@ -160,14 +160,14 @@ static int listen_and_report(void) {
 }
 
 int main(int argc, char **argv) {
-  const char *directory = NULL;
+  const char *directory = nullptr;
   int has_journal = 0;
   for (int option; (option = getopt(argc, argv, "d:j")) != -1;) {
     if (option == 'd') directory = optarg;
     else if (option == 'j') has_journal = 1;
     else fail("See the header comment of floor.c for the options");
   }
-  if (directory == NULL) fail("-d is needed");
+  if (directory == nullptr) fail("-d is needed");
   for (int i = 0; i < PARTITIONS_MAX; i++) logs[i].fd = create_file(directory, i);
   if (has_journal) open_journal(directory);
   for (int i = 0; i < IN_FLIGHT_MAX; i++) write_uint32(responses + i * RESPONSE_BYTES, RESPONSE_BYTES - PREFIX_BYTES);

@@ -95,7 +95,7 @@ static void parse(int argc, char **argv, struct bench *bench) {
     else fail("See the header comment of latency.c for the options");
   }
   int has_places = bench->produce.error_at > 0 && bench->offset_at > 0 && bench->fetch.error_at > 0 && bench->records_at > 0;
-  if (bench->address == NULL || bench->produce.request.bytes == NULL || bench->fetch.request.bytes == NULL || !has_places) {
+  if (bench->address == nullptr || bench->produce.request.bytes == nullptr || bench->fetch.request.bytes == nullptr || !has_places) {
     fail("-b, -p, -e, -f, -o, -E and -R are needed");
   }
 }
@@ -198,7 +198,7 @@ static void wait_for_next(struct bench *bench, struct pollfd polled[2]) {
   double left = bench->sent < bench->total ? due_at(bench, bench->sent) - monotonic_seconds() : 1;
   if (left < 0) left = 0;
   struct timespec timeout = {.tv_sec = (time_t)left, .tv_nsec = (long)((left - (double)(time_t)left) * 1e9)};
-  if (ppoll(polled, 2, &timeout, NULL) < 0 && errno != EINTR) fail("Cannot poll: %s", strerror(errno));
+  if (ppoll(polled, 2, &timeout, nullptr) < 0 && errno != EINTR) fail("Cannot poll: %s", strerror(errno));
 }
 
 static void run(struct bench *bench) {
@@ -216,7 +216,7 @@ static void run(struct bench *bench) {
 static void open_stream(struct stream *stream, const char *address) {
   stream->fd = connect_to(address);
   stream->input = malloc(INPUT_BYTES);
-  if (stream->input == NULL) fail("Out of memory for input");
+  if (stream->input == nullptr) fail("Out of memory for input");
 }
 
 int main(int argc, char **argv) {

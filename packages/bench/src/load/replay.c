@@ -61,12 +61,12 @@ struct link {
 };
 
 static void transmit(struct link *link, const uint8_t *bytes, size_t size) {
-  if (link->ssl == NULL) send_all(link->fd, bytes, size);
+  if (link->ssl == nullptr) send_all(link->fd, bytes, size);
   else if (SSL_write(link->ssl, bytes, (int)size) <= 0) fail("The server closed a connection");
 }
 
 static void refill(struct link *link) {
-  ssize_t got = link->ssl == NULL ? read(link->fd, link->input, INPUT_BYTES) : SSL_read(link->ssl, link->input, INPUT_BYTES);
+  ssize_t got = link->ssl == nullptr ? read(link->fd, link->input, INPUT_BYTES) : SSL_read(link->ssl, link->input, INPUT_BYTES);
   if (got <= 0) fail("The server closed a connection");
   link->at = 0;
   link->end = (size_t)got;
@@ -128,7 +128,7 @@ static void produce(struct link *link) {
   const struct settings *settings = link->settings;
   const struct frame *frame = &settings->frames[link->index % settings->frame_count];
   uint8_t *window = malloc(frame->size * (size_t)settings->depth);
-  if (window == NULL) fail("Out of memory for the requests");
+  if (window == nullptr) fail("Out of memory for the requests");
   for (int64_t i = 0; i < settings->depth; i++) memcpy(window + (size_t)i * frame->size, frame->bytes, frame->size);
   for (int64_t sent = 0; link->count < settings->count;) {
     int64_t due = link->count + settings->depth < settings->count ? link->count + settings->depth : settings->count;
@@ -223,13 +223,13 @@ static void fetch(struct link *link) {
 }
 
 static void *run_link(void *link) {
-  (((struct link *)link)->settings->topic == NULL ? produce : fetch)(link);
-  return NULL;
+  (((struct link *)link)->settings->topic == nullptr ? produce : fetch)(link);
+  return nullptr;
 }
 
 static void open_link(struct link *link) {
   link->fd = connect_to(link->settings->address);
-  if (link->settings->tls == NULL) return;
+  if (link->settings->tls == nullptr) return;
   link->ssl = SSL_new(link->settings->tls);
   if (SSL_set_fd(link->ssl, link->fd) != 1 || SSL_connect(link->ssl) != 1) fail("The TLS handshake failed");
 }
@@ -256,9 +256,9 @@ static struct settings parse(int argc, char **argv) {
     else if (option == 'T') settings.seconds = number_argument('T', optarg, 0);
     else fail("See the header comment of replay.c for the options");
   }
-  if (settings.address == NULL || settings.count == 0) fail("-b and -n are needed");
-  if ((settings.topic == NULL) == (settings.frames == NULL)) fail("Either -f or -t is needed");
-  if (settings.topic != NULL && strlen(settings.topic) > TOPIC_BYTES_MAX) fail("The name of the topic is too long");
+  if (settings.address == nullptr || settings.count == 0) fail("-b and -n are needed");
+  if ((settings.topic == nullptr) == (settings.frames == nullptr)) fail("Either -f or -t is needed");
+  if (settings.topic != nullptr && strlen(settings.topic) > TOPIC_BYTES_MAX) fail("The name of the topic is too long");
   if (settings.connections > CONNECTIONS_MAX) fail("At most %d connections", CONNECTIONS_MAX);
   if (settings.partitions > PARTITIONS_MAX) fail("At most %d partitions", PARTITIONS_MAX);
   return settings;
@@ -267,7 +267,7 @@ static struct settings parse(int argc, char **argv) {
 int main(int argc, char **argv) {
   struct settings settings = parse(argc, argv);
   struct link *links = calloc(settings.connections, sizeof *links);
-  if (links == NULL) fail("Out of memory for the connections");
+  if (links == nullptr) fail("Out of memory for the connections");
   for (size_t i = 0; i < settings.connections; i++) {
     links[i].settings = &settings;
     links[i].index = i;
@@ -275,11 +275,11 @@ int main(int argc, char **argv) {
   }
   double start = monotonic_seconds();
   for (size_t i = 0; i < settings.connections; i++) {
-    if (pthread_create(&links[i].thread, NULL, run_link, &links[i]) != 0) fail("Cannot start a thread");
+    if (pthread_create(&links[i].thread, nullptr, run_link, &links[i]) != 0) fail("Cannot start a thread");
   }
   int64_t count = 0;
   for (size_t i = 0; i < settings.connections; i++) {
-    pthread_join(links[i].thread, NULL);
+    pthread_join(links[i].thread, nullptr);
     count += links[i].count;
   }
   printf("{\"count\":%lld,\"seconds\":%.6f}\n", (long long)count, monotonic_seconds() - start);

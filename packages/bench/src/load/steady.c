@@ -60,7 +60,7 @@ struct bench {
 
 static void set_property(rd_kafka_conf_t *conf, const char *name, const char *value) {
   char error[256];
-  if (value == NULL) fail("-X \"%s\" does not have the form name=value", name);
+  if (value == nullptr) fail("-X \"%s\" does not have the form name=value", name);
   if (rd_kafka_conf_set(conf, name, value, error, sizeof error) != RD_KAFKA_CONF_OK) fail("%s", error);
 }
 
@@ -111,7 +111,7 @@ static void on_delivery(rd_kafka_t *kafka, const rd_kafka_message_t *message, vo
 
 static void *serve_reports(void *bench) {
   for (;;) rd_kafka_poll(((struct bench *)bench)->producer.kafka, STALL_MS_MAX);
-  return NULL;
+  return nullptr;
 }
 
 static void *consume(void *opaque) {
@@ -123,11 +123,11 @@ static void *consume(void *opaque) {
   }
   for (;;) {
     rd_kafka_message_t *message = rd_kafka_consume_queue(queue, STALL_MS_MAX);
-    if (message == NULL) continue;
+    if (message == nullptr) continue;
     finish(bench, &bench->consumer, message);
     rd_kafka_message_destroy(message);
   }
-  return NULL;
+  return nullptr;
 }
 
 /* Takes ownership of the configuration. */
@@ -137,9 +137,9 @@ static void open_client(struct bench *bench, rd_kafka_type_t type, rd_kafka_conf
   pthread_t thread;
   client->ms = make_times(bench->total);
   client->kafka = rd_kafka_new(type, conf, error, sizeof error);
-  if (client->kafka == NULL) fail("%s", error);
-  for (size_t i = 0; i < bench->topic_count; i++) client->topics[i] = rd_kafka_topic_new(client->kafka, bench->topics[i], NULL);
-  if (pthread_create(&thread, NULL, type == RD_KAFKA_PRODUCER ? serve_reports : consume, bench) != 0) fail("Cannot start a thread");
+  if (client->kafka == nullptr) fail("%s", error);
+  for (size_t i = 0; i < bench->topic_count; i++) client->topics[i] = rd_kafka_topic_new(client->kafka, bench->topics[i], nullptr);
+  if (pthread_create(&thread, nullptr, type == RD_KAFKA_PRODUCER ? serve_reports : consume, bench) != 0) fail("Cannot start a thread");
 }
 
 /* `turn` selects the partition and the key. */
@@ -147,7 +147,7 @@ static void produce(struct bench *bench, size_t turn, size_t record) {
   size_t at = turn % (bench->topic_count * bench->partitions), key = bench->keys == 0 ? 0 : turn % bench->keys;
   memcpy(bench->value, &record, sizeof record);
   int failed = rd_kafka_produce(bench->producer.topics[at / bench->partitions], (int32_t)(at % bench->partitions), RD_KAFKA_MSG_F_COPY,
-                                bench->value, bench->bytes, bench->keys == 0 ? NULL : &key, bench->keys == 0 ? 0 : sizeof key, NULL);
+                                bench->value, bench->bytes, bench->keys == 0 ? nullptr : &key, bench->keys == 0 ? 0 : sizeof key, nullptr);
   if (failed) fail("Cannot keep up the rate: %s", rd_kafka_err2str(rd_kafka_last_error()));
 }
 
@@ -162,9 +162,9 @@ static void wait_for(const struct client *client, size_t count) {
 static void report(struct bench *bench) {
   size_t count = bench->late_ms.count;
   if (bench->consumer.ms.count != count) fail("Received %zu records instead of %zu", bench->consumer.ms.count, count);
-  if (bench->path != NULL) {
+  if (bench->path != nullptr) {
     FILE *file = fopen(bench->path, "wb");
-    int is_written = file != NULL && fwrite(bench->producer.ms.ms, sizeof(double), count, file) == count &&
+    int is_written = file != nullptr && fwrite(bench->producer.ms.ms, sizeof(double), count, file) == count &&
                      fwrite(bench->late_ms.ms, sizeof(double), count, file) == count && fclose(file) == 0;
     if (!is_written) fail("Cannot write \"%s\": %s", bench->path, strerror(errno));
   }
@@ -194,7 +194,7 @@ int main(int argc, char **argv) {
   bench.total = bench.warm_up + (size_t)(bench.seconds * bench.rate);
   bench.late_ms = make_times(bench.total);
   bench.value = calloc(1, bench.bytes);
-  if (bench.value == NULL) fail("Out of memory for a value");
+  if (bench.value == nullptr) fail("Out of memory for a value");
 
   rd_kafka_conf_t *producing = rd_kafka_conf_dup(conf);
   rd_kafka_conf_set_dr_msg_cb(producing, on_delivery);

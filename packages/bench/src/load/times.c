@@ -7,7 +7,7 @@
 
 struct times make_times(size_t count_max) {
   struct times times = {.ms = malloc((count_max + 1) * sizeof(double)), .count = 0, .count_max = count_max};
-  if (times.ms == NULL) fail("Out of memory for %zu samples", count_max);
+  if (times.ms == nullptr) fail("Out of memory for %zu samples", count_max);
   return times;
 }
 

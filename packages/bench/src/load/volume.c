@@ -54,36 +54,36 @@ static int write_disk(const char *path, const char *bytes, size_t size, off_t at
 static void *configure(struct fuse_conn_info *connection, struct fuse_config *config) {
   connection->max_background = connection->congestion_threshold = CONCURRENCY_MAX;
   config->attr_timeout = 1e6;
-  return NULL;
+  return nullptr;
 }
 
 static void *serve(void *fuse) {
   struct fuse_loop_config *config = fuse_loop_cfg_create();
   fuse_loop_cfg_set_max_threads(config, CONCURRENCY_MAX);
   if (fuse_loop_mt(fuse, config) != 0) fail("The file system has failed");
-  return NULL;
+  return nullptr;
 }
 
 int main(int argc, char **argv) {
-  const char *directory = NULL;
+  const char *directory = nullptr;
   for (int option; (option = getopt(argc, argv, "n:m:")) != -1;) {
     if (option == 'n') capacity = (size_t)number_argument('n', optarg, 1);
     else if (option == 'm') directory = optarg;
     else fail("See the header comment of volume.c for the options");
   }
-  if (capacity == 0 || directory == NULL) fail("-n and -m are needed");
+  if (capacity == 0 || directory == nullptr) fail("-n and -m are needed");
   /* The pages are touched now, so that no round pays for their first use. */
-  memory = mmap(NULL, capacity, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
+  memory = mmap(nullptr, capacity, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
   if (memory == MAP_FAILED) fail("Cannot allocate the device: %s", strerror(errno));
   /* By default, the kernel may extend a sleep by 50 µs of timer slack. */
   prctl(PR_SET_TIMERSLACK, 1);
 
   struct fuse_operations operations = {.init = configure, .getattr = describe, .read = read_disk, .write = write_disk};
   struct fuse_args arguments = FUSE_ARGS_INIT(1, argv);
-  struct fuse *fuse = fuse_new(&arguments, &operations, sizeof operations, NULL);
+  struct fuse *fuse = fuse_new(&arguments, &operations, sizeof operations, nullptr);
   pthread_t thread;
-  if (fuse == NULL || fuse_mount(fuse, directory) != 0) fail("Cannot mount \"%s\". It needs root and /dev/fuse", directory);
-  if (pthread_create(&thread, NULL, serve, fuse) != 0) fail("Cannot start a thread");
+  if (fuse == nullptr || fuse_mount(fuse, directory) != 0) fail("Cannot mount \"%s\". It needs root and /dev/fuse", directory);
+  if (pthread_create(&thread, nullptr, serve, fuse) != 0) fail("Cannot start a thread");
   for (unsigned given = 0; puts("{}") >= 0 && fflush(stdout) == 0 && scanf("%u", &given) == 1;) trip_microseconds = given;
   return 0;
 }

@@ -41,7 +41,7 @@ static struct times waited;
 static pthread_mutex_t waited_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void check(rd_kafka_error_t *error) {
-  if (error != NULL) fail("%s", rd_kafka_error_string(error));
+  if (error != nullptr) fail("%s", rd_kafka_error_string(error));
 }
 
 static void check_code(rd_kafka_resp_err_t code) {
@@ -57,7 +57,7 @@ static void on_delivery(rd_kafka_t *kafka, const rd_kafka_message_t *message, vo
 static void produce(struct caller *caller) {
   for (size_t i = 0; i < count; i++, caller->undelivered++) {
     int32_t partition = (int32_t)(caller->turn++ % partitions);
-    if (rd_kafka_produce(caller->topic, partition, 0, value, bytes, NULL, 0, NULL) != 0) check_code(rd_kafka_last_error());
+    if (rd_kafka_produce(caller->topic, partition, 0, value, bytes, nullptr, 0, nullptr) != 0) check_code(rd_kafka_last_error());
   }
 }
 
@@ -110,8 +110,8 @@ static void open_caller(struct caller *caller, size_t index) {
     rd_kafka_conf_set_opaque(conf, caller);
   }
   caller->kafka = rd_kafka_new(operation == commit ? RD_KAFKA_CONSUMER : RD_KAFKA_PRODUCER, conf, error, sizeof error);
-  if (caller->kafka == NULL) fail("%s", error);
-  caller->topic = rd_kafka_topic_new(caller->kafka, topic, NULL);
+  if (caller->kafka == nullptr) fail("%s", error);
+  caller->topic = rd_kafka_topic_new(caller->kafka, topic, nullptr);
   /* Otherwise the client may learn of the topic only at its next periodic scan, a second later. */
   const struct rd_kafka_metadata *metadata;
   check_code(rd_kafka_metadata(caller->kafka, 0, caller->topic, &metadata, WAIT_MS_MAX));
@@ -127,7 +127,7 @@ static void *repeat(void *caller) {
     pthread_mutex_lock(&waited_lock);
     add_time(&waited, (now - began) * 1000);
     pthread_mutex_unlock(&waited_lock);
-    if (now >= end) return NULL;
+    if (now >= end) return nullptr;
   }
 }
 
@@ -136,9 +136,9 @@ static void run(struct caller *callers, double seconds) {
   end = start + seconds;
   waited.count = 0;
   for (size_t i = 0; i < caller_count; i++) {
-    if (pthread_create(&callers[i].thread, NULL, repeat, &callers[i]) != 0) fail("Cannot start a thread");
+    if (pthread_create(&callers[i].thread, nullptr, repeat, &callers[i]) != 0) fail("Cannot start a thread");
   }
-  for (size_t i = 0; i < caller_count; i++) pthread_join(callers[i].thread, NULL);
+  for (size_t i = 0; i < caller_count; i++) pthread_join(callers[i].thread, nullptr);
   printf("{\"operations\":%zu,\"seconds\":%.6f,", waited.count, monotonic_seconds() - start);
   print_times("waited", &waited);
   printf("}\n");
@@ -158,7 +158,7 @@ static void parse(int argc, char **argv) {
     else if (option == 'c') caller_count = (size_t)number_argument('c', optarg, 1);
     else fail("See the header comment of waits.c for the options");
   }
-  if (bootstrap == NULL || topic == NULL || partitions == 0 || operation == NULL || count == 0) fail("-b, -t, -p, -o and -n are needed");
+  if (bootstrap == nullptr || topic == nullptr || partitions == 0 || operation == nullptr || count == 0) fail("-b, -t, -p, -o and -n are needed");
   if (caller_count == 0 || caller_count > CALLERS_MAX) fail("-c must be from 1 to %d", CALLERS_MAX);
 }
 
@@ -167,7 +167,7 @@ int main(int argc, char **argv) {
   parse(argc, argv);
   waited = make_times(OPERATIONS_MAX);
   value = calloc(1, bytes + 1);
-  if (value == NULL) fail("Out of memory for a value");
+  if (value == nullptr) fail("Out of memory for a value");
   for (size_t i = 0; i < caller_count; i++) open_caller(&callers[i], i);
   double seconds = 0;
   do run(callers, seconds);

@@ -37,7 +37,7 @@ int main(int argc, char **argv) {
   /* Taking more would evict the page cache, or make the machine swap. */
   if (held > free_bytes() / 2) held = free_bytes() / 2;
   held -= held % STEP_BYTES;
-  uint8_t *memory = mmap(NULL, held, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  uint8_t *memory = mmap(nullptr, held, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) fail("Cannot map %zu bytes: %s", held, strerror(errno));
   madvise(memory, held, MADV_HUGEPAGE);
   memset(memory, 1, held);

@@ -25,7 +25,7 @@ void fail(const char *format, ...) {
 int connect_to(const char *address) {
   char host[64];
   const char *colon = strrchr(address, ':');
-  if (colon == NULL || (size_t)(colon - address) >= sizeof host) fail("Cannot connect to \"%s\": expected HOST:PORT", address);
+  if (colon == nullptr || (size_t)(colon - address) >= sizeof host) fail("Cannot connect to \"%s\": expected HOST:PORT", address);
   memcpy(host, address, (size_t)(colon - address));
   host[colon - address] = '\0';
   struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(colon + 1))};
@@ -39,15 +39,15 @@ int connect_to(const char *address) {
 
 size_t read_frames(const char *path, struct frame **frames) {
   FILE *file = fopen(path, "rb");
-  if (file == NULL) fail("Cannot open \"%s\": %s", path, strerror(errno));
+  if (file == nullptr) fail("Cannot open \"%s\": %s", path, strerror(errno));
   size_t count = 0;
-  *frames = NULL;
+  *frames = nullptr;
   uint8_t prefix[PREFIX_BYTES];
   while (fread(prefix, 1, sizeof prefix, file) == sizeof prefix) {
     struct frame frame = {.size = PREFIX_BYTES + (size_t)read_uint32(prefix)};
     frame.bytes = malloc(frame.size);
     *frames = realloc(*frames, (count + 1) * sizeof frame);
-    if (frame.bytes == NULL || *frames == NULL) fail("Out of memory for frames of \"%s\"", path);
+    if (frame.bytes == nullptr || *frames == nullptr) fail("Out of memory for frames of \"%s\"", path);
     memcpy(frame.bytes, prefix, sizeof prefix);
     size_t body = frame.size - PREFIX_BYTES;
     if (fread(frame.bytes + PREFIX_BYTES, 1, body, file) != body) fail("\"%s\" ends inside a frame", path);
@@ -101,7 +101,7 @@ double monotonic_seconds(void) {
 
 void sleep_until(double seconds) {
   struct timespec until = {.tv_sec = (time_t)seconds, .tv_nsec = (long)((seconds - (double)(time_t)seconds) * 1e9)};
-  while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, NULL) == EINTR) {}
+  while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &until, nullptr) == EINTR) {}
 }
 
 double cpu_seconds(void) {

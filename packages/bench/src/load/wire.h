@@ -23,7 +23,7 @@ struct frame {
 };
 
 /* Prints to standard error and exits the process with status 1. */
-void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
+[[noreturn, gnu::format(printf, 1, 2)]] void fail(const char *format, ...);
 
 /* Returns a connected TCP socket with Nagle's algorithm disabled. `address` is HOST:PORT with a numeric host. */
 int connect_to(const char *address);
