@@ -29,7 +29,7 @@ export interface InteropProgram extends Program {
 /** The prerequisites for running Apache Kafka. Maven downloads its jars on first use. */
 export const KAFKA = 'Java, Maven'
 export const LIBRDKAFKA = 'python3-confluent-kafka'
-const VENV = 'python3-venv'
+const VENV = 'the Python of .python-version'
 const PARTS = '[NAME…] [--transcript FILE]'
 
 export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
@@ -578,7 +578,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[rust] [rest] [nessie] [debezium] [--old OTTLA]',
     summary:
       'Alternates syncs with Spark’s maintenance in two catalogs, and compares the view of Debezium’s changes with PostgreSQL',
-    needs: [KAFKA, VENV, 'PostgreSQL', 'Java 21 for Nessie, also as NESSIE_JAVA'],
+    needs: [KAFKA, VENV, 'PostgreSQL'],
   },
   {
     name: 'table-types',

@@ -7,9 +7,11 @@ import { cpSync, existsSync, mkdirSync, renameSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { KAFKA_VERSION, kafkaJars } from '../../support/apache-kafka.ts'
+import { JAVAC_OPTIONS } from '../../support/java-compiler.ts'
 import { REPOSITORY, type RunOptions, run } from '../../support/processes.ts'
 import { SkipError } from '../../support/run-parts.ts'
 import type { Step } from '../../support/transcript.ts'
+import { VENV_PYTHON } from '../../support/virtual-environment.ts'
 
 /** The build timeout, which allows for a cold cache and a single core. It only guards against hangs. */
 const BUILD_MS_MAX = 1_200_000
@@ -39,8 +41,9 @@ export async function rustProgram(folder: string, name: string, steps: Step[]): 
 /** All Python programs share one virtual environment. `file` is absolute, or relative to `python/`. */
 export async function pythonProgram(file: string, steps: Step[]): Promise<Command> {
   const place = copied('python')
-  const python = join(place, 'venv', 'bin', 'python')
-  if (!existsSync(python)) await build(['python3', '-m', 'venv', 'venv'], place, steps)
+  const venv = `venv-${VENV_PYTHON}`
+  const python = join(place, venv, 'bin', 'python')
+  if (!existsSync(python)) await build([VENV_PYTHON, '-m', 'venv', venv], place, steps)
   await build([python, '-m', 'pip', 'install', '--quiet', '-r', 'requirements.txt'], place, steps)
   return [python, resolve(place, file)]
 }
@@ -57,7 +60,7 @@ export async function javaProgram(path: string): Promise<Command> {
 export async function compiledJavaProgram(className: string, steps: Step[]): Promise<Command> {
   const place = copied('java-clients')
   const jars = join(await kafkaJars(), '*')
-  await build(['javac', '-proc:none', '-cp', jars, '-d', 'classes', `${className}.java`], place, steps)
+  await build(['javac', ...JAVAC_OPTIONS, '-cp', jars, '-d', 'classes', `${className}.java`], place, steps)
   return ['java', ...QUICK_JVM, '-cp', `${join(place, 'classes')}:${jars}`, className]
 }
 
@@ -75,7 +78,7 @@ export async function jvmProgram(className: string, steps: Step[], kafkaVersion 
     await build(['mvn', '-q', '-B', 'dependency:copy-dependencies', ...options], place, steps)
     renameSync(partial, libraries)
   }
-  await build(['javac', '-nowarn', '-cp', `${folder}/*`, '-d', 'classes', `${className}.java`], place, steps)
+  await build(['javac', ...JAVAC_OPTIONS, '-cp', `${folder}/*`, '-d', 'classes', `${className}.java`], place, steps)
   return ['java', ...QUICK_JVM, '-cp', `${join(place, 'classes')}:${join(libraries, '*')}`, className]
 }
 

@@ -3,8 +3,8 @@
  * names contain a NAME. In each row, twenty members share a hundred partitions, a group runs its lifecycle under load
  * (lifecycle.ts), and a group with a pattern subscription tracks topics that are created and deleted
  * (pattern-lifecycle.ts). Prints the rounds of each change as a Markdown table.
- * Needs `java` with Kafka's jars, and `python3` with `venv`. If they are missing, the clients that need them are
- * skipped, except in CI.
+ * Needs `java` with Kafka's jars, and the Python of `.python-version`. If they are missing, the clients that need
+ * them are skipped, except in CI.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -10,6 +10,7 @@ import { createTopics, listGroupOffsets, listOffsets } from '@ottla/client/admin
 import { Producer } from '@ottla/client/producer'
 import { ApacheKafka, mavenJars, TOOL_JVM } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
+import { JAVAC_OPTIONS } from '../../support/java-compiler.ts'
 import { run, succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -35,7 +36,11 @@ async function buildClients(directory: TempDirectory): Promise<OldClient[]> {
   const python = [directory.of('venv/bin/python'), join(import.meta.dirname, 'old_client.py')]
   await succeed(python[0]!, ['-m', 'pip', 'install', '--only-binary', ':all:', '-r', 'requirements.txt'], BUILD)
   const jarsOf = async (version: string) => join(await mavenJars(version, ['kafka-clients']), '*')
-  await succeed('javac', ['-cp', await jarsOf('1.1.1'), '-d', directory.path, 'OldClient.java'], BUILD)
+  await succeed(
+    'javac',
+    [...JAVAC_OPTIONS, '-cp', await jarsOf('1.1.1'), '-d', directory.path, 'OldClient.java'],
+    BUILD,
+  )
   const java = async (version: string): Promise<OldClient> => ({
     name: `Java ${version}`,
     command: ['java', ...TOOL_JVM, '-cp', `${directory.path}:${await jarsOf(version)}`, 'OldClient'],

@@ -2,6 +2,7 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { ApacheKafka, kafkaJars, TOOL_JVM } from '../../support/apache-kafka.ts'
+import { JAVAC_OPTIONS } from '../../support/java-compiler.ts'
 import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { PROFILES, PROVIDER_KEYS, type ProfileName } from './profiles.ts'
@@ -23,7 +24,7 @@ const PLUG_INS: Readonly<Partial<Record<ProfileName, string>>> = {
 async function compiled(plugIn: string, directory: TempDirectory): Promise<string> {
   const classes = directory.of('classes')
   const source = join(import.meta.dirname, `${plugIn}.java`)
-  await succeed('javac', ['-cp', join(await kafkaJars(), '*'), '-d', classes, source])
+  await succeed('javac', [...JAVAC_OPTIONS, '-cp', join(await kafkaJars(), '*'), '-d', classes, source])
   return classes
 }
 

@@ -10,6 +10,7 @@ import { listGroupOffsets } from '@ottla/client/admin'
 import { administerOverHttp, basic, send, startWithServices } from '@ottla/server/testing/audited-routes.ts'
 import { assertAtLeast } from '../../support/least-work.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { VENV_PYTHON } from '../../support/virtual-environment.ts'
 
 const VALIDATE = `
 import collections, json, sys
@@ -28,7 +29,7 @@ print(json.dumps({'counts': counts, 'errors': errors}))
 
 using directory = new TempDirectory('ocsf')
 const python = directory.of('venv', 'bin', 'python')
-execFileSync('python3', ['-m', 'venv', directory.of('venv')])
+execFileSync(VENV_PYTHON, ['-m', 'venv', directory.of('venv')])
 execFileSync(python, [
   '-m',
   'pip',

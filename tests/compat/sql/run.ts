@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { VENV_PYTHON } from '../../support/virtual-environment.ts'
 import { compare } from './comparison.ts'
 
 const READ_PARQUET = `
@@ -22,7 +23,7 @@ const log = (text: string): void => console.log(`${(performance.now() / 1000).to
 
 using directory = new TempDirectory('sql')
 const python = directory.of('venv', 'bin', 'python')
-execFileSync('python3', ['-m', 'venv', directory.of('venv')])
+execFileSync(VENV_PYTHON, ['-m', 'venv', directory.of('venv')])
 execFileSync(python, ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', 'pyarrow==27.0.0'])
 log('Installed pyarrow')
 

@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { succeed } from '../../support/processes.ts'
+import { VENV_PYTHON } from '../../support/virtual-environment.ts'
 
 /** It only guards against hangs. */
 const INSTALL_MS_MAX = 1_200_000
@@ -16,7 +17,7 @@ export async function icebergOracles(): Promise<{ readonly python: string; reado
   const options = { timeoutMs: INSTALL_MS_MAX }
   const [venv, classPath] = await Promise.all([
     installed('requirements.txt', async (list, place) => {
-      await succeed('python3', ['-m', 'venv', place], options)
+      await succeed(VENV_PYTHON, ['-m', 'venv', place], options)
       await succeed(
         join(place, 'bin', 'python'),
         ['-m', 'pip', 'install', '--quiet', '--no-compile', '-r', list],

@@ -6,6 +6,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { globSync } from 'node:fs'
 import { join } from 'node:path'
+import { JAVAC_OPTIONS } from '../../support/java-compiler.ts'
 import { reservePort } from '../../support/ports.ts'
 import { succeed } from '../../support/processes.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -48,11 +49,7 @@ export async function compiled(
   { classPath, folder }: { classPath: string; folder: string },
 ): Promise<string[]> {
   const source = join(import.meta.dirname, `${name}.java`)
-  await succeed(
-    'javac',
-    ['-J-XX:TieredStopAtLevel=1', '-nowarn', '-proc:none', '-cp', classPath, '-d', folder, source],
-    WAIT,
-  )
+  await succeed('javac', [...JAVAC_OPTIONS, '-cp', classPath, '-d', folder, source], WAIT)
   return [...QUICK_JVM, '-cp', `${folder}:${classPath}`, name]
 }
 
@@ -77,7 +74,6 @@ export function startRestCatalog(engine: readonly string[], folder: string): Pro
   return started((port) => ['java', ...engine, 'catalog', String(port), folder])
 }
 
-/** Nessie needs Java 21 or later. NESSIE_JAVA names that program, if `java` is older. */
 export async function startNessie(): Promise<Server> {
   const [jar] = globSync(`${await installedJars('nessie-pom.xml')}.jar`)
   const s3 = 'nessie.catalog.service.s3.default-options'
@@ -96,10 +92,9 @@ export async function startNessie(): Promise<Server> {
     'moto.name': 'key',
     'moto.secret': 'secret',
   }
-  const java = process.env['NESSIE_JAVA'] ?? 'java'
   const flags = Object.entries(settings).map(([name, value]) => `-D${name}=${value}`)
   return await started(
-    (port) => [java, ...QUICK_JVM, '-Xmx1G', ...flags, `-Dquarkus.http.port=${port}`, '-jar', jar!],
+    (port) => ['java', ...QUICK_JVM, '-Xmx1G', ...flags, `-Dquarkus.http.port=${port}`, '-jar', jar!],
     /Listening on/,
   )
 }

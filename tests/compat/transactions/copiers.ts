@@ -5,6 +5,7 @@
 import { join } from 'node:path'
 import { kafkaJars } from '../../support/apache-kafka.ts'
 import { Child } from '../../support/child.ts'
+import { JAVAC_OPTIONS } from '../../support/java-compiler.ts'
 import { NODE26, PYTHON, REPOSITORY, succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { type Command, jvmProgram, pythonProgram, QUICK_JVM } from '../foreign/toolchains.ts'
@@ -35,7 +36,7 @@ export const COPIERS: readonly CopierProgram[] = [
 async function javaCopier(protocol: string) {
   const jars = join(await kafkaJars(), '*')
   const classes = new TempDirectory('copier')
-  await succeed('javac', ['-nowarn', '-cp', jars, '-d', classes.path, join(SOURCES, 'Copy.java')])
+  await succeed('javac', [...JAVAC_OPTIONS, '-cp', jars, '-d', classes.path, join(SOURCES, 'Copy.java')])
   return { before: ['java', ...QUICK_JVM, '-cp', `${classes.path}:${jars}`, 'Copy'] as const, after: [protocol] }
 }
 

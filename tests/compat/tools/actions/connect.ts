@@ -2,6 +2,7 @@
 import { existsSync, globSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { kafkaJars } from '../../../support/apache-kafka.ts'
+import { JAVAC_OPTIONS } from '../../../support/java-compiler.ts'
 import { reservePort } from '../../../support/ports.ts'
 import { succeed } from '../../../support/processes.ts'
 import { waitUntil } from '../../../support/wait-until.ts'
@@ -21,15 +22,7 @@ async function withConnectors({ directory }: Side): Promise<CommandOptions> {
   directory.write('classes/META-INF/services/org.apache.kafka.connect.source.SourceConnector', ['LineSource'])
   directory.write('classes/META-INF/services/org.apache.kafka.connect.sink.SinkConnector', ['LineSink'])
   const sources = globSync(join(import.meta.dirname, '../connectors/*.java'))
-  await succeed('javac', [
-    '-J-XX:TieredStopAtLevel=1',
-    '-proc:none',
-    '-cp',
-    join(await kafkaJars(), '*'),
-    '-d',
-    classes,
-    ...sources,
-  ])
+  await succeed('javac', [...JAVAC_OPTIONS, '-cp', join(await kafkaJars(), '*'), '-d', classes, ...sources])
   return { ...BARE, classes }
 }
 
