@@ -1,6 +1,6 @@
 module old-clients
 
-go 1.26
+go 1.27.0
 
 require (
 	github.com/Shopify/sarama v1.38.1

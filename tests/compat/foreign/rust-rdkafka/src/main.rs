@@ -38,7 +38,7 @@ fn main() {
             }
         }
     }
-    let version = format!("0.39.0 (librdkafka {})", get_rdkafka_version().1);
+    let version = format!("0.40.0 (librdkafka {})", get_rdkafka_version().1);
     let [classic, newer] = groups;
     println!(
         "{{\"client\":\"rdkafka\",\"version\":\"{version}\",\"produced\":{produced},\"consumed\":{consumed},\
