@@ -22,7 +22,7 @@ updates:
       - dependency-name: 'node-*64'
         update-types: ['version-update:semver-major']
   - package-ecosystem: github-actions
-    directories: [/, /.github/actions/tools]
+    directories: [/, /.github/actions/gcc, /.github/actions/tools]
     schedule:
       interval: monthly
     groups:

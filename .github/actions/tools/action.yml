@@ -4,16 +4,31 @@ description: Installs the toolchains and libraries of other clients in a Debian 
 runs:
   using: composite
   steps:
+    - uses: ./.github/actions/gcc
     - uses: actions/setup-go@v6
       with:
-        go-version: '1.26'
+        go-version: '1.27'
         cache: false
+    - uses: actions/setup-java@v5
+      with:
+        distribution: temurin
+        java-version: '25'
+    - uses: dtolnay/rust-toolchain@v1
+      with:
+        toolchain: '1.100'
     - uses: azure/setup-helm@v4
       with:
         version: v4.2.0
     - shell: bash
       run: |
-        sh tests/support/install-packages.sh default-jdk-headless iproute2 iptables junit5 libssl-dev maven python3-venv
+        sh tests/support/install-packages.sh iproute2 iptables junit5 libssl-dev maven
+        # Debian's Maven only fetches the current one.
+        mvn -q -B dependency:unpack -Dartifact=org.apache.maven:apache-maven:3.10.3:tar.gz:bin -DoutputDirectory=/opt -DmarkersDirectory=/tmp
+        ln -s /opt/apache-maven-3.10.3/bin/mvn /usr/local/bin/
+        hash -r
+        python=$(cat .python-version)
+        micromamba create -y -p /opt/python -c conda-forge "python=$python"
+        ln -s "/opt/python/bin/python$python" /usr/local/bin/
         npm install --global bun@1.5 deno@2.9
         go -C tests/compat/foreign/go-franz mod download
         npm ci
