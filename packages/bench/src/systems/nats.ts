@@ -35,7 +35,7 @@ interface Node {
   readonly route: string
 }
 
-/** Later releases need Go 1.27. */
+/** The figures in the README were measured with these versions. */
 const SERVER_VERSION = '2.15.3'
 const CLIENT_VERSION = '3.4.0'
 const BUILD_MS_MAX = 1_200_000
