@@ -4,11 +4,11 @@
   <artifactId>exactly-once</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
-  <properties><kafka.version>4.2.1</kafka.version></properties>
+  <properties><kafka.version>4.4.0</kafka.version></properties>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka.version}</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${kafka.version}</version></dependency>
-    <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId><version>4.1.3</version></dependency>
+    <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId><version>4.2.1</version></dependency>
   </dependencies>
   <dependencyManagement>
     <dependencies>
