@@ -115,7 +115,9 @@ export class Spark implements AsyncDisposable {
       'sun.nio.ch',
       'sun.util.calendar',
     ]
-    const flags = [...opens.map((name) => `--add-opens=java.base/${name}=ALL-UNNAMED`), '-Xmx2G']
+    // Arrow needs Netty's unsafe buffers, which Netty uses on Java 25 only if they are allowed explicitly.
+    const memory = ['--sun-misc-unsafe-memory-access=allow', '-Xmx2G']
+    const flags = [...opens.map((name) => `--add-opens=java.base/${name}=ALL-UNNAMED`), ...memory]
     const java = ['env', 'SPARK_LOCAL_IP=127.0.0.1', 'java', ...program.toSpliced(-1, 0, ...flags), folder]
     return new Spark(await new Background(java).ready())
   }
