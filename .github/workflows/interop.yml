@@ -32,9 +32,6 @@ jobs:
       - run: |
           sh tests/support/install-packages.sh chromium-headless-shell etcd-server kcat librdkafka-dev nginx postgresql \
             python3-confluent-kafka python3-kafka
-      # Debian's package "cargo" is too old for the Rust client.
-      - if: matrix.program == 'foreign'
-        run: sh tests/support/install-packages.sh cargo-web
       - if: matrix.program == 'manual-systemd'
         run: sh tests/support/install-packages.sh etcd-client libnss-systemd prometheus systemd
       - if: matrix.program == 's3'

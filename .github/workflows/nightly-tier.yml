@@ -19,6 +19,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/gcc
       - run: npm ci
       - run: npm run test:nightly
         env:
