@@ -828,8 +828,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/partition/maintenance/log-retention.ts',
-        from: 'for (let queried = -1; log.changes.canShrink; )',
-        to: 'for (let queried = -1; log.changes.canShrink && log.canRoll; )',
+        from: 'for (let queried = -1; log.changes.canShrink;)',
+        to: 'for (let queried = -1; log.changes.canShrink && log.canRoll;)',
       },
     ],
   },
