@@ -15,7 +15,7 @@ export interface Clock {
   /** Only a clock that is checked has this method. Call the function `deletionMs` instead. */
   deletionMs?(): number
   /**
-   * Whether the last `wallMs` was later than the machine's clock, which is behind. The file system then dates files too
+   * Whether `wallMs` is later than the machine's clock, which is behind. The file system then dates files too
    * early.
    */
   readonly isCorrected?: boolean

@@ -179,6 +179,16 @@ test('a clock that is behind the others is reported with both times, until it is
   assert.deepEqual(lines(), ['warn behind', 'info again'])
 })
 
+test('a clock that is behind is known to be corrected before anything has asked for the time', async () => {
+  const { time, started } = fixture()
+  const first = await started()
+  assert.equal(first.isCorrected, false)
+  time.jumpWall(-8 * DAY)
+  assert.equal(first.isCorrected, true)
+  time.jumpWall(8 * DAY)
+  assert.equal(first.isCorrected, false)
+})
+
 test('a sole broker whose clock is set back keeps its time for an hour of running time, across a restart', async () => {
   const { time, started, trueMs, lines } = fixture()
   const first = await started()

@@ -47,7 +47,6 @@ export interface DeletionClockOptions {
 }
 
 export class DeletionClock implements Clock, AsyncDisposable {
-  isCorrected = false
   /** Whether the first round of questions has ended. */
   hasAsked = false
   readonly #options: DeletionClockOptions
@@ -75,6 +74,12 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const stored = options.directories.flatMap((path) => storedIn(options.disk, { path, nowMs }) ?? [])
     this.#hasStoredTime = stored.length > 0
     this.#own = stored.toSorted((a, b) => b.offsetMs - a.offsetMs)[0] ?? this.#machineTime()
+  }
+
+  get isCorrected(): boolean {
+    const { clock } = this.#options
+    // The machine's clock is read last, so that a tick between the readings is no correction.
+    return clock.wallMs() < this.#decidesBelowMs && this.#decide().stampMs > clock.wallMs()
   }
 
   wallMs(): number {
@@ -172,8 +177,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const { deletionMs, stampMs, own } = times
     assert(deletionMs <= wallMs && wallMs <= stampMs, 'A doubt must only delay deletion')
     this.#own = own
-    this.isCorrected = stampMs > wallMs
-    this.#decidesBelowMs = this.isCorrected ? Number.POSITIVE_INFINITY : wallMs - STEP_BACK_MS_MAX
+    this.#decidesBelowMs = stampMs > wallMs ? Number.POSITIVE_INFINITY : wallMs - STEP_BACK_MS_MAX
     const doubt = stampMs > wallMs ? 'behind' : deletionMs < wallMs ? 'ahead' : null
     // The other brokers usually dispel the doubt of a broker that has just started.
     if (!this.hasAsked || doubt === this.#doubt) return times
