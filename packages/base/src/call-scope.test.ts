@@ -59,3 +59,11 @@ test('isInside stays true when a concurrent call finishes', async () => {
   gate.resolve()
   assert.deepEqual([await first, await call()], [true, true])
 })
+
+test('a disabled value has left the context that it had entered', () => {
+  const value = new AsyncValue<string>()
+  value.enter('entered')
+  assert.equal(value.value, 'entered')
+  value.disable()
+  assert.equal(value.value, undefined)
+})

@@ -41,4 +41,9 @@ export class AsyncValue<Value> {
   get value(): Value | undefined {
     return this.#storage.getStore()
   }
+
+  /** Call this after the last use. Otherwise the caller's context, which `enter` has changed, retains the value. */
+  disable(): void {
+    this.#storage.disable()
+  }
 }

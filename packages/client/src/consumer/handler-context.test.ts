@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
+import { AsyncValue } from '@ottla/base/call-scope'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { Producer } from '../producer/producer.ts'
@@ -264,6 +265,14 @@ test('concurrent handlers that all call leave() do not deadlock', async () => {
     { concurrency: 3 },
   )
   await settled(fixture.time, reading, 1000)
+})
+
+test('leave() disables the async context so that the application’s context does not retain the consumer', async (t) => {
+  const disable = t.mock.method(AsyncValue.prototype, 'disable')
+  const fixture = await classicFixture()
+  const consumer = await fixture.join()
+  await settled(fixture.time, consumer.leave(), 1000)
+  assert.equal(disable.mock.callCount(), 1)
 })
 
 test('sendOffsets(consumer) without explicit offsets is rejected if it is called outside a handler while a handler is running', async () => {

@@ -406,6 +406,7 @@ export class ShareConsumer {
     )
     await this.#membership.leave({ signal }).catch(() => undefined)
     deadline.cancel()
+    this.#caller?.disable()
     this.#client.parts.delete(this.part)
   }
 

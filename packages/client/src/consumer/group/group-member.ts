@@ -470,6 +470,7 @@ export class GroupMember implements CallHost {
     await this.#bounded(async () => await this.#running)
     // If the request fails, the group removes the member when its session expires.
     await this.#bounded(async (signal) => await this.#membership.leave({ signal, reason: leaveReason(error) }))
+    this.deliveries.callers.disable()
     this.#client.parts.delete(this)
     this.#client.connections.closeLane(this.#lane)
   }
