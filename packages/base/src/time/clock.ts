@@ -19,6 +19,8 @@ export interface Clock {
    * early.
    */
   readonly isCorrected?: boolean
+  /** A trusted time from the last minutes of the previous run. Only a clock that is checked has one. */
+  readonly lastRunMs?: number
 }
 
 /**

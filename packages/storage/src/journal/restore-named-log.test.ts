@@ -34,10 +34,16 @@ function entry(before: Buffer[], ...batches: Buffer[]): Entry {
 const ENTRIES = [entry([A], B, C), entry([A, B, C], D)]
 const WHOLE = joined(A, B, C, D)
 
-function replayOf(files: Files) {
+function replayOf(files: Files, more = {}) {
   const fixture = new SegmentFiles(files)
   const disk = new ProcessDisk(fixture.disk)
-  const replay = new LogReplay('t-0/abc', { ...fixture.options, disk, directory: '/data', random: seededRandom(1) })
+  const replay = new LogReplay('t-0/abc', {
+    ...fixture.options,
+    disk,
+    directory: '/data',
+    random: seededRandom(1),
+    ...more,
+  })
   const run = async (...calls: Entry[][]) => {
     for (const entries of calls) await fixture.finished(replay.write(entries))
     await fixture.finished(replay.finish())
@@ -193,5 +199,22 @@ test('a segment keeps its modification time unless the replay adds batches', asy
     fixture.disk.setModified(path, 5000)
     await run(ENTRIES)
     assert.equal(fixture.disk.stat(path)!.modifiedMs === 5000, isKept)
+  }
+})
+
+test('a replayed segment does not keep the time of a clock that is or was behind', async () => {
+  const [nowMs, lastRunMs] = [Date.UTC(2100, 0), 7000]
+  for (const [content, modifiedMs, isCorrected, expectedMs] of [
+    [A, 5000, true, nowMs],
+    [WHOLE, 5000, true, lastRunMs],
+    [WHOLE, 5000, false, lastRunMs],
+    [WHOLE, 8000, false, 8000],
+  ] as const) {
+    const clock = { isCorrected, lastRunMs, wallMs: () => nowMs, monotonicMs: () => 0 }
+    const { fixture, run } = replayOf({ ...INCARNATION, '10.log': content }, { clock })
+    const path = `${DIRECTORY}/${namesOf('10.log')[0]}`
+    fixture.disk.setModified(path, modifiedMs)
+    await run(ENTRIES)
+    assert.equal(fixture.disk.stat(path)!.modifiedMs, expectedMs)
   }
 })

@@ -43,8 +43,10 @@ export class LogReplay {
         const { disk, clock } = this.#options
         const before = disk.stat(file.path)
         this.copies.set(directory, { mismatch: await restoreSegment(file, own), lastSegment: segment })
-        // A segment that already had the batches keeps its age. See `LogFiles.changed`.
-        if (before?.size === file.size()) disk.setModified(file.path, before.modifiedMs)
+        // A segment that already had the batches keeps its age. But the journal holds only the last minute of a run, so
+        // an earlier time may be that of a clock that was behind, which the crash kept `LogFiles.changed` from correcting.
+        if (before?.size === file.size())
+          disk.setModified(file.path, Math.max(before.modifiedMs, clock?.lastRunMs ?? 0))
         else if (clock?.isCorrected === true) disk.setModified(file.path, clock.wallMs())
       })
     }

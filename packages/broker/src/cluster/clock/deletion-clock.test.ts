@@ -179,6 +179,14 @@ test('a clock that is behind the others is reported with both times, until it is
   assert.deepEqual(lines(), ['warn behind', 'info again'])
 })
 
+test('the time of the last run is the latest that a directory has stored', () => {
+  const { open, store } = fixture()
+  assert.equal(open().lastRunMs, 0)
+  store('/one', stored(DAY))
+  store('/two', stored(MINUTE))
+  assert.equal(open().lastRunMs, START_MS - MINUTE)
+})
+
 test('a clock that is behind is known to be corrected before anything has asked for the time', async () => {
   const { time, started } = fixture()
   const first = await started()

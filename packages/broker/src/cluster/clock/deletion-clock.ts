@@ -49,6 +49,7 @@ export interface DeletionClockOptions {
 export class DeletionClock implements Clock, AsyncDisposable {
   /** Whether the first round of questions has ended. */
   hasAsked = false
+  readonly lastRunMs: number
   readonly #options: DeletionClockOptions
   readonly #hasStoredTime: boolean
   #own: OwnTime
@@ -73,6 +74,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const nowMs = this.monotonicMs()
     const stored = options.directories.flatMap((path) => storedIn(options.disk, { path, nowMs }) ?? [])
     this.#hasStoredTime = stored.length > 0
+    this.lastRunMs = Math.max(0, ...stored.map(({ offsetMs }) => Math.round(offsetMs + nowMs)))
     this.#own = stored.toSorted((a, b) => b.offsetMs - a.offsetMs)[0] ?? this.#machineTime()
   }
 
