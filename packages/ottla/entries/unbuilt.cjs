@@ -6,7 +6,7 @@
 
 /** Returns an error with the remedy if Node is too old or this is a copy of the sources without a build, and otherwise the given error. */
 exports.explained = (error) => {
-  if (!process.getBuiltinModule)
+  if (!process.getBuiltinModule || !globalThis.AsyncDisposableStack)
     return new Error(`Ottla needs Node 26.9 or later, but this is Node ${process.versions.node}`, { cause: error })
   const { existsSync } = process.getBuiltinModule('node:fs')
   const { join } = process.getBuiltinModule('node:path')

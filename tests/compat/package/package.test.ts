@@ -502,6 +502,14 @@ test('import and require return the same module instance', async () => {
 
 test('an application runs in bundles and under jsdom', (t) => testEnvironments(t, user, 'ottla'))
 
+test('the broker and the test cluster name the version of Node that they need', async () => {
+  for (const entry of ['ottla/broker', 'ottla/testing']) {
+    const program = `delete globalThis.AsyncDisposableStack; require('${entry}')`
+    const { errors } = await run(process.execPath, ['--eval', program], { cwd: user.path })
+    assert.match(errors, /^Error: Ottla needs Node 26\.9 or later, but this is Node \d/m, entry)
+  }
+})
+
 test('import and require give the same names', async () => {
   const program = `
     import assert from 'node:assert/strict'
