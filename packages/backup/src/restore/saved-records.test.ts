@@ -36,7 +36,7 @@ test(
     assert.equal(saved.hasOnly(topicId), false)
     site.disk.makeDirectory(`${saved.path}.removed/left`)
     await saved.remove()
-    assert.deepEqual([site.disk.list('/new/deep'), site.disk.afterWorstCrash().exists(saved.path)], [[], false])
+    assert.deepEqual([site.disk.list('/new/deep'), site.disk.afterWorstCrash().list('/new/deep')], [[], []])
     site.disk.crash()
     assert.equal(saved.isEmpty, true)
     await saved.remove()

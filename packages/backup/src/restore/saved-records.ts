@@ -97,6 +97,8 @@ export class SavedRecords {
     disk.rename(path, `${path}.removed`)
     disk.syncDirectory(dirname(path))
     await disk.removeTree(`${path}.removed`)
+    // No later restore looks for this directory, so a power failure must not bring it back.
+    disk.syncDirectory(dirname(path))
   }
 
   #ids(): string[] {
