@@ -8,6 +8,8 @@ import avro from 'avsc'
 import protobuf from 'protobufjs'
 
 const WRAPPERS = ['array', 'map', 'union', 'optional'] as const
+/** Each array and each map doubles what it contains, and a record must fit into a batch. */
+const DOUBLINGS_MAX = 8
 
 /** A value together with its type. */
 export type Shape =
@@ -24,8 +26,10 @@ export interface Encoded {
 /** Each record on the path also has a field with a text from `visible`. */
 export function generate(random: Random, path: readonly string[], visible: () => string): Shape {
   const text = (value: string): Shape => ({ kind: 'text', text: value })
+  let doublings = 0
   const wrapped = (shape: Shape): Shape => {
     const kind = WRAPPERS[random.below(WRAPPERS.length + 2)]
+    if ((kind === 'array' || kind === 'map') && ++doublings > DOUBLINGS_MAX) return shape
     // Avro has no union directly within a union.
     const isUnion = (one: string): boolean => one === 'union' || one === 'optional'
     return kind === undefined || (isUnion(kind) && isUnion(shape.kind)) ? shape : wrapped({ kind, item: shape })
