@@ -64,7 +64,7 @@ test('every link points to an existing file and heading', () => {
 
 test('every link of a page in the npm package points to a file in the package', () => {
   // npm adds the first two by itself.
-  const patterns: string[] = ['README*', 'LICENSE', ...JSON.parse(read('package.json')).files]
+  const patterns: string[] = ['README*', 'LICENSE', ...JSON.parse(read('package.json')).files].map(posix.normalize)
   const isPacked = (path: string): boolean =>
     patterns.some((pattern) =>
       pattern.includes('*') ? posix.matchesGlob(path, pattern) : `${path}/`.startsWith(`${pattern}/`),
