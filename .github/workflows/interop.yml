@@ -30,10 +30,10 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/tools
       - run: |
-          sh tests/support/install-packages.sh chromium-headless-shell etcd-server kcat librdkafka-dev nginx postgresql \
-            python3-confluent-kafka python3-kafka
+          sh tests/support/install-packages.sh chromium-headless-shell etcd-client etcd-server kcat librdkafka-dev nginx \
+            postgresql python3-confluent-kafka python3-kafka
       - if: matrix.program == 'manual-systemd'
-        run: sh tests/support/install-packages.sh etcd-client libnss-systemd prometheus systemd
+        run: sh tests/support/install-packages.sh libnss-systemd prometheus systemd
       - if: matrix.program == 's3'
         run: GOBIN=/usr/local/bin go install github.com/versity/versitygw/cmd/versitygw@v1.8.0
       - run: npm run build

@@ -333,7 +333,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[two] [release] [rollback]',
     summary:
       'Follows the guides for several brokers on each host under load: a power failure, growth, upgrades and a rollback',
-    needs: ['root', 'iproute2', 'etcd', 'curl', 'openssl', LIBRDKAFKA],
+    needs: ['root', 'iproute2', 'etcd', 'etcd-client', 'curl', 'openssl', LIBRDKAFKA],
     duration: '3 to 4 min per scenario',
     least: 'records of each client in each partition after each step',
     isNightly: true,
