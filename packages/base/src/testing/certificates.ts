@@ -19,6 +19,8 @@ const NAME_CONSTRAINTS = '551d1e'
 const NETSCAPE_TYPE = '6086480186f8420101'
 const ECDSA_WITH_SHA1 = { hash: 'sha1', algorithm: sequence(objectId('2a8648ce3d0401')) }
 const RSA_WITH_SHA256 = { hash: 'sha256', algorithm: sequence(objectId('2a864886f70d01010b'), derOf(0x05)) }
+/** OpenSSL reads a coarse clock, which lags `Date.now()` by some milliseconds, and so can still be in the last second. */
+const BACKDATING_MS = 60_000
 
 type Purpose = 'serverAuth' | 'clientAuth'
 
@@ -84,7 +86,7 @@ function identityWith({ days = 2, extensions = [], ca = true, hash, ...request }
   const nowMs = Date.now()
   const { key, chain } = newIdentity({
     ...request,
-    fromMs: nowMs + Math.min(0, 2 * days) * DAY_MS,
+    fromMs: nowMs - BACKDATING_MS + Math.min(0, 2 * days) * DAY_MS,
     untilMs: nowMs + days * DAY_MS,
     extensions: () => [basicConstraints(ca), ...extensions],
     ...(hash === 'sha1' && { signature: ECDSA_WITH_SHA1 }),

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { DiskError, MemoryDisk } from '@ottla/base/disk'
 import { identityFor, longLived, selfSigned, weakIdentity } from '@ottla/base/testing/certificates.ts'
@@ -10,7 +9,6 @@ import { CERTIFICATE_CHECK_MS, CERTIFICATE_SETTLED_MS, ListenerTls } from './lis
 
 const { key, chain } = selfSigned('first')
 const second = selfSigned('second')
-const START_MS = new X509Certificate(chain).validFromDate.getTime()
 const PATH = '/certificates/own.pem'
 
 function fixture(
@@ -18,7 +16,7 @@ function fixture(
   isBetweenBrokers = false,
   dynamic = new Map<string, string>(),
 ) {
-  const [time, logger] = [new FakeTime({ wallMs: START_MS }), new MemoryLogger()]
+  const [time, logger] = [new FakeTime({ wallMs: Date.now() }), new MemoryLogger()]
   const disk = new MemoryDisk({ clock: time })
   const files = { readFile: (path: string) => disk.readFile(path), stat: (path: string) => disk.stat(path) }
   disk.makeDirectory('/certificates')
