@@ -84,20 +84,39 @@ test('a producer that abandons a batch that was too large continues after two re
   assert.deepEqual(errors, [HELD_BACK, HELD_BACK, 'NONE', 'NONE'])
 })
 
-for (const connection of ['idle', 'busy', 'closed']) {
+for (const connection of ['same', 'new']) {
   test(`a producer that abandons a batch continues in the same epoch (${connection} connection)`, async () => {
     await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
     const [client, other] = [await fixture.connect(), await fixture.connect()]
     assert.equal(await produceError(client, batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
-    for (const topic of ['t', 'u']) await fixture.createTopic(other, topic)
-    if (connection === 'closed') client[Symbol.dispose]()
-    for (let count = 0; count < 31; count++) {
-      await fixture.time.run(100)
-      if (connection === 'busy') await produceError(client, batchOf(), { topic: 'u' })
-    }
-    assert.equal(await produceError(connection === 'closed' ? other : client, batch(1)), 'NONE')
+    await fixture.createTopic(other, 't')
+    const errors = []
+    for (const sequence of [1, 1, 1, 2])
+      errors.push(await produceError(connection === 'same' ? client : other, batch(sequence)))
+    assert.deepEqual(errors, [HELD_BACK, HELD_BACK, 'NONE', 'NONE'])
   })
 }
+
+test('copies of a batch on several connections do not overtake the rejected one', async () => {
+  await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
+  const clients = [await fixture.connect(), await fixture.connect(), await fixture.connect()] as const
+  assert.equal(await produceError(clients[0], batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await fixture.createTopic(clients[0], 't')
+  const errors = []
+  for (const client of clients) errors.push(await produceError(client, batch(1)))
+  assert.deepEqual(errors, [HELD_BACK, HELD_BACK, HELD_BACK])
+})
+
+test('a batch that a stalled producer sends a minute later does not overtake the rejected one', async () => {
+  await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })
+  const [client, admin] = [await fixture.connect(), await fixture.connect()]
+  assert.equal(await produceError(client, batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await fixture.createTopic(admin, 't')
+  await fixture.time.run(60_000)
+  const errors = []
+  for (const sequence of [1, 2, 0, 1, 2]) errors.push(await produceError(client, batch(sequence)))
+  assert.deepEqual(errors, [HELD_BACK, HELD_BACK, 'NONE', 'NONE', 'NONE'])
+})
 
 test('a batch that a quota has delayed for a long time does not overtake the rejected one', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'auto.create.topics.enable': 'false' } })

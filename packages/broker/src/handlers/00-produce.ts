@@ -164,9 +164,9 @@ function produceAll(operation: ProduceOperation): PostponedBatch[] {
 
 function sentOf(
   { name, topicId, byId, index, records }: RequestedBatch,
-  { idleTime }: RequestContext,
+  { connectionId }: RequestContext,
 ): SentBatch | null {
-  return sentBatchOf({ buffer: records, at: 0 }, { topic: byId ? topicId : name, index, idleTime })
+  return sentBatchOf({ buffer: records, at: 0 }, { topic: byId ? topicId : name, index, connectionId })
 }
 
 /** Finds the batch's partition, and continues with the batch unless it must wait for that partition. */

@@ -372,7 +372,6 @@ export class ClientConnection {
   }
 
   #received(bytes: Buffer): void {
-    this.#options.client.idleTime.end(this.#options.clock.monotonicMs())
     this.#receivedBytes += bytes.length
     this.#options.client.uncountedMs += TRANSFER_MS + bytes.length * TRANSFER_BYTE_MS
     // The frames of many connections may have begun in earlier turns, and end in this one.
@@ -502,7 +501,6 @@ export class ClientConnection {
   }
 
   #complete(slot: Slot, reply: EncodedReply | null): void {
-    if (this.#closed) this.#noteIfIdle()
     if (this.#closed || this.#hasDroppedResponse) return reply?.release?.()
     slot.reply = reply && this.#counted(reply)
     if (this.#isFlushScheduled) return
@@ -653,13 +651,6 @@ export class ClientConnection {
     }
     const isPausing = this.#pause !== null && !this.#assembler.isAssembling
     if (this.#socketPaused && !isPausing && this.#hasCapacity()) this.#assembler.ready()
-    this.#noteIfIdle()
-  }
-
-  #noteIfIdle(): void {
-    const hasRequests = this.busy || this.#socketPaused || this.#assembler.hasPartialFrame
-    const isIdle = this.#closed ? this.#pendingResponses === 0 : !hasRequests
-    if (isIdle) this.#options.client.idleTime.begin(this.#options.clock.monotonicMs())
   }
 
   #setPaused(paused: boolean): void {
@@ -724,7 +715,6 @@ export class ClientConnection {
     this.#assembler.close()
     this.#writer.close()
     this.#dropSlots()
-    this.#noteIfIdle()
     if (error) this.#logLoss(error)
     this.#options.client.abortClosed()
     this.#options.onClose(this)

@@ -638,10 +638,7 @@ for (const [what, outcomes] of [
     )
     const results = [0, 1].map(async (baseSequence) => {
       const buffer = testBatch({ producerId: 7, producerEpoch: 0, baseSequence })
-      const sent = sentBatchOf(
-        { buffer, at: 0 },
-        { topic: partition.topicId, index: 0, idleTime: { totalMs: () => 0 } },
-      )
+      const sent = sentBatchOf({ buffer, at: 0 }, { topic: partition.topicId, index: 0, connectionId: 1 })
       const waiter = { sent, expect() {}, settle() {} }
       const storing = partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000, waiter })
       const result = storing.kind === 'storing' ? await storing.result : storing

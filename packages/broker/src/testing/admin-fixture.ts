@@ -41,7 +41,6 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     identify: () => undefined,
     brokerId: null,
     acceptBroker: () => undefined,
-    idleTime: { totalMs: () => 0 },
     acceptFollower: () => undefined,
     pauseFor: () => undefined,
     holdNext: () => undefined,

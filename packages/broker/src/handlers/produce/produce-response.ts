@@ -61,8 +61,8 @@ export class PendingResponse {
     this.#context = context
   }
 
-  get idleTime(): SentBatch['idleTime'] {
-    return this.#context.idleTime
+  get connectionId(): number {
+    return this.#context.connectionId
   }
 
   /** Registers one more pending batch. The response waits until `settle` has been called for it. */
@@ -156,7 +156,8 @@ export class PendingBatch implements BatchWaiter {
   constructor(response: PendingResponse, partition: Partition, batch: Pick<AppendRequest, 'buffer' | 'at'>) {
     this.#response = response
     this.partition = partition
-    this.sent = sentBatchOf(batch, { topic: partition.topicId, index: partition.index, idleTime: response.idleTime })
+    const { connectionId } = response
+    this.sent = sentBatchOf(batch, { topic: partition.topicId, index: partition.index, connectionId })
   }
 
   expect(): void {

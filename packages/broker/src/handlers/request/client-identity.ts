@@ -10,7 +10,6 @@ import {
 } from '../../security/authorizer.ts'
 import type { ForwardedPrincipal } from './forwarded-principal.ts'
 import type { RequestBytes, RequestContext } from './handler.ts'
-import { IdleTime } from './idle-time.ts'
 
 /** Kafka's principal for an unauthenticated client. */
 export const ANONYMOUS = 'User:ANONYMOUS'
@@ -58,8 +57,6 @@ export class ClientIdentity {
   pause: ((ms: number) => void) | null = null
   /** The client's share of the request memory budget. Set by the connection. */
   memory: RequestBytes = UNCOUNTED
-  /** Measured by the connection. */
-  readonly idleTime = new IdleTime()
   #closing: AbortController | null = null
   #isClosed = false
 
@@ -201,9 +198,6 @@ export class ClientRequestContext implements RequestContext {
   }
   get connectionId(): number {
     return this.#client.connectionId
-  }
-  get idleTime(): IdleTime {
-    return this.#client.idleTime
   }
   get closed(): AbortSignal {
     return this.#client.closed

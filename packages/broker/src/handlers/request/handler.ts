@@ -7,7 +7,6 @@ import type { ByteBudget } from '@ottla/base'
 import type { AnyApi, RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol'
 import type { AclOperation, Groups, ResourceType } from '../../security/authorizer.ts'
 import type { ForwardedPrincipal } from './forwarded-principal.ts'
-import type { IdleTime } from './idle-time.ts'
 
 export type RequestBytes = Pick<ByteBudget, 'takeNow' | 'give'>
 
@@ -33,7 +32,6 @@ export interface RequestContext {
   readonly clientSoftwareVersion: string
   readonly apiVersion: number
   readonly connectionId: number
-  readonly idleTime: Pick<IdleTime, 'totalMs'>
   /** The monotonic time in ms at which the request's last byte was read. */
   readonly receivedMs: number
   /** Aborts when the client's connection closes, which cancels any wait on behalf of this client. */

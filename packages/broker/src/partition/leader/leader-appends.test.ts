@@ -130,7 +130,7 @@ test('a duplicate has the response of the original', async () => {
 })
 
 function sentOf(batch: TestBatch) {
-  return sentBatchOf({ buffer: testBatch(batch), at: 0 }, { topic: 't', index: 0, idleTime: { totalMs: () => 0 } })
+  return sentBatchOf({ buffer: testBatch(batch), at: 0 }, { topic: 't', index: 0, connectionId: 1 })
 }
 
 test("a producer's second batch does not overtake its rejected first batch", async () => {
@@ -141,15 +141,15 @@ test("a producer's second batch does not overtake its rejected first batch", asy
   assert.deepEqual(results, ['NOT_LEADER_OR_FOLLOWER', 2, 3])
 })
 
-test('a batch behind a rejected one is not called out of order, unless it was sent after the rejection', async () => {
-  const { parts, rejectedBatches, append } = await leading()
+test('a batch behind a rejected one is not called out of order, unless it is retried without that one', async () => {
+  const { rejectedBatches, append } = await leading()
   const from = (baseSequence: number) => ({ ...OF_7, baseSequence })
   append(from(0))
   assert.equal(summary(append(from(2))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
-  rejectedBatches.add({ ...sentOf(from(1))!, idleTime: { totalMs: (nowMs) => nowMs } }, 'NOT_ENOUGH_REPLICAS')
+  rejectedBatches.add(sentOf(from(1)), 'NOT_ENOUGH_REPLICAS')
   assert.equal(summary(append(from(2))), 'NOT_LEADER_OR_FOLLOWER')
   assert.equal(summary(append({ ...from(2), producerEpoch: 4 })), 'INVALID_PRODUCER_EPOCH')
-  parts.time.advance(3001)
+  for (const _ of ['attempt', 'retry']) rejectedBatches.add(sentOf(from(2)), 'NOT_LEADER_OR_FOLLOWER')
   assert.equal(summary(append(from(2))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   assert.deepEqual([summary(append(from(1))), summary(append(from(2)))], [3, 4])
 })

@@ -11,11 +11,12 @@ import type { ErrorName } from '@ottla/protocol'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { RejectedBatches, sentBatchOf } from './rejected-batches.ts'
 
-test('each log stores the batches of each producer in order, and never holds back the oldest one', async () => {
+test('each log stores the batches of each producer in order, and holds back the oldest one only after an abandoned one', async () => {
   await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 300 : 30 }, async (walk) => {
     let nowMs = 0
     const rejections = new RejectedBatches({ monotonicMs: () => nowMs })
-    // `oldest` is the first sequence that is not acknowledged, and `next` the one that the producer sends next.
+    // `oldest` is the first sequence that is not acknowledged, and `next` the one that the producer sends next. `holds`
+    // is how often the oldest batch may still be held back.
     const streams = ['t', 'u'].flatMap((topicName) =>
       [0, 1].flatMap((index) =>
         [5, 6].map((producerId) => ({
@@ -28,16 +29,14 @@ test('each log stores the batches of each producer in order, and never holds bac
           oldest: 0,
           next: 0,
           isKnown: false,
-          idleMs: 0,
-          totalMs() {
-            return this.idleMs
-          },
+          connectionId: 0,
+          holds: 0,
         })),
       ),
     )
 
     function send(stream: (typeof streams)[number], fault: ErrorName | null): void {
-      const { topicName, topicId, index, producerId, producerEpoch, oldest, isKnown } = stream
+      const { topicName, topicId, index, producerId, producerEpoch, oldest, isKnown, connectionId } = stream
       if (stream.next >= oldest + 5 || walk.oneIn(3, 'from its oldest batch')) stream.next = oldest
       const baseSequence = stream.next++
       const buffer = testBatch({ producerId, producerEpoch, baseSequence, count: 1 })
@@ -46,13 +45,13 @@ test('each log stores the batches of each producer in order, and never holds bac
       const error = fault ?? ofLog ?? rejections.admit(buffer, 0, { topicName, topicId, index, log })?.error
       if (error === undefined) {
         assert.equal(baseSequence, stream.oldest++, 'A batch has overtaken another')
-        stream.isKnown = true
+        Object.assign(stream, { isKnown: true, holds: 0 })
         return
       }
-      assert.ok(baseSequence !== oldest || fault !== null, `The oldest batch got ${error}`)
+      assert.ok(baseSequence !== oldest || fault !== null || stream.holds-- > 0, `The oldest batch got ${error}`)
       // One producer names the topic, and the other gives its id.
       const topic = producerId === 5 ? topicName : topicId
-      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic, index, idleTime: stream }), error)
+      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic, index, connectionId }), error)
     }
 
     await walk.take(
@@ -65,11 +64,16 @@ test('each log stores the batches of each producer in order, and never holds bac
         ],
         'a producer abandons its batches, and bumps its epoch': () => {
           const stream = walk.pick(streams)
-          Object.assign(stream, { producerEpoch: stream.producerEpoch + 1, oldest: 0, next: 0 })
+          Object.assign(stream, { producerEpoch: stream.producerEpoch + 1, oldest: 0, next: 0, holds: 0 })
         },
         'a new producer abandons its batches after a timeout, and keeps its epoch': () => {
           const stream = walk.pick(streams)
-          if (!stream.isKnown) Object.assign(stream, { oldest: stream.next, idleMs: stream.idleMs + 5_000 })
+          if (!stream.isKnown) Object.assign(stream, { oldest: stream.next, holds: 2 })
+        },
+        'a producer reconnects': () => {
+          const stream = walk.pick(streams)
+          Object.assign(stream, { connectionId: stream.connectionId + 1, next: stream.oldest })
+          if (stream.holds > 0) stream.holds = 2
         },
         'another broker stores the batches of a topic, which is then recreated': () => {
           const name = walk.pick(['t', 'u'])

@@ -12,20 +12,15 @@ interface Batch {
   /** The topic's id or name. The id of `t` is `T`, that of `u` is `U`, and so on. */
   readonly topic?: string
   readonly index?: number
-  /** Set for a batch on a second connection. */
-  readonly idleTime?: { totalMs(): number }
+  readonly connectionId?: number
 }
 
-/**
- * A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or idle or busy
- * milliseconds that pass.
- */
+/** A rejection, a batch with its outcome, a topic's deletion, a new `producer.id.expiration.ms`, or milliseconds. */
 type Step =
   | (Batch & { readonly error: ErrorName })
   | (Batch & { readonly outcome: ErrorName })
   | { readonly deleted: string }
   | { readonly expirationMs: number }
-  | { readonly idleMs: number }
   | number
 
 const rejected = (sequence: number, rest = {}): Step => ({ sequence, error: 'KAFKA_STORAGE_ERROR', ...rest })
@@ -33,7 +28,7 @@ const blocked = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NO
 const passes = (sequence: number, rest = {}): Step => ({ sequence, outcome: 'NONE', ...rest })
 const NO_PRODUCER = { producerId: -1, epoch: -1 }
 const TOO_LARGE = { error: 'MESSAGE_TOO_LARGE', count: 2 }
-const BUSY = { totalMs: () => 0 }
+const RECONNECTED = { connectionId: 2 }
 /** The log has the batches of this producer. */
 const KNOWN = { producerId: 9 }
 
@@ -103,29 +98,14 @@ const CASES: [rule: string, ...Step[]][] = [
     299_999,
     blocked(1),
   ],
+  ['a stall is no sign that a batch was abandoned', rejected(0), 60_000, blocked(1), 60_000, blocked(2), passes(0)],
+  ['an abandoned batch gives way to a later rejection', rejected(0), rejected(1), rejected(1), blocked(2), passes(1)],
   [
-    'nothing is in flight after three idle seconds',
+    'a batch that is retried on a new connection takes the place of its predecessor too',
     rejected(0),
-    { idleMs: 3000 },
-    blocked(1),
-    { idleMs: 1 },
-    passes(2),
-  ],
-  [
-    'a rejected retry restarts the three seconds',
-    rejected(0),
-    { idleMs: 2000 },
-    rejected(0),
-    { idleMs: 2000 },
-    blocked(1),
-  ],
-  [
-    'an abandoned batch gives way to a later rejection',
-    rejected(0),
-    { idleMs: 4000 },
-    rejected(1),
-    blocked(2),
-    passes(1),
+    blocked(1, RECONNECTED),
+    blocked(1, RECONNECTED),
+    passes(1, RECONNECTED),
   ],
   [
     'a batch that is retried without its predecessor takes its place',
@@ -147,24 +127,21 @@ const CASES: [rule: string, ...Step[]][] = [
   [
     'a copy on another connection is no retry',
     rejected(0),
-    blocked(1, { idleTime: BUSY }),
+    blocked(1, RECONNECTED),
     blocked(1),
-    blocked(1, { idleTime: BUSY }),
+    blocked(1, RECONNECTED),
   ],
 ]
 
 for (const [rule, ...steps] of CASES) {
   test(rule, () => {
     let nowMs = 700_000
-    let idleMs = 50_000
-    const idleTime = { totalMs: () => idleMs }
     let expirationMs = 86_400_000
     const batches = new RejectedBatches({ monotonicMs: () => nowMs }, { producerExpirationMs: () => expirationMs })
     const producers = { remembersBatchesOf: (id: number) => id === KNOWN.producerId }
     const actual = steps.map((step) => {
       if (typeof step === 'number') nowMs += step
       else if ('expirationMs' in step) expirationMs = step.expirationMs
-      else if ('idleMs' in step) idleMs += step.idleMs
       else if ('deleted' in step) batches.forgetTopics(new Set([step.deleted]))
       else {
         const { sequence: baseSequence, producerId = 5, epoch: producerEpoch = 2, topic = 't', index = 0 } = step
@@ -173,7 +150,7 @@ for (const [rule, ...steps] of CASES) {
         const partition = { topicId: topic.toUpperCase(), topicName: topic, index, log: { producers } }
         const outcome = 'error' in step ? step.error : (batches.admit(buffer, 3, partition)?.error ?? 'NONE')
         if (outcome !== 'NONE')
-          batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index, idleTime: step.idleTime ?? idleTime }), outcome)
+          batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index, connectionId: step.connectionId ?? 1 }), outcome)
         if ('outcome' in step) return { ...step, outcome }
       }
       return step
@@ -187,7 +164,7 @@ test('neither fragments nor impossible topic names are remembered, and expired r
   const batches = new RejectedBatches({ monotonicMs: () => nowMs })
   const buffer = testBatch({ producerId: 5, producerEpoch: 0, baseSequence: 0 })
   const reject = (buffer: Buffer, topic: string) => {
-    batches.add(sentBatchOf({ buffer, at: 0 }, { topic, index: 0, idleTime: BUSY }), 'UNKNOWN_TOPIC_OR_PARTITION')
+    batches.add(sentBatchOf({ buffer, at: 0 }, { topic, index: 0, connectionId: 1 }), 'UNKNOWN_TOPIC_OR_PARTITION')
     return batches.limit.used
   }
   const used = [reject(buffer.subarray(0, 60), 't'), reject(buffer, 't'.repeat(250)), reject(buffer, 't'.repeat(249))]
@@ -201,7 +178,7 @@ test('occasional rejections do not fill the limit', () => {
   for (let producerId = 0; producerId < 30; producerId++) {
     nowMs += 60_000
     batches.add(
-      { topic: 't', index: 0, producerId, epoch: 0, sequence: 0, recordCount: 1, idleTime: BUSY },
+      { topic: 't', index: 0, producerId, epoch: 0, sequence: 0, recordCount: 1, connectionId: 1 },
       'NOT_LEADER_OR_FOLLOWER',
     )
   }

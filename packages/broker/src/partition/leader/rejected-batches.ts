@@ -8,9 +8,9 @@
  * error, whether or not it had the log at that time. The later batch gets NOT_LEADER_OR_FOLLOWER, so that a batch that
  * is held back in error is only delayed.
  *
- * A batch that the producer sends after it has seen the rejection is accepted, as in Kafka, because aiokafka abandons a
- * batch without beginning a new epoch. The idle time of the rejected batch's connection distinguishes the two. Elapsed
- * time would not, because a quota or a slow link can delay a pipelined batch for any length of time.
+ * A producer may also abandon a batch without beginning a new epoch, as aiokafka does. Producers retry in order, so a
+ * successor that arrives twice on one connection, without the rejected batch between, proves that. Time would prove
+ * nothing, because a quota, a slow link or a stalled process can delay a pipelined batch.
  */
 import { BoundedMap, type LimitUse } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -30,12 +30,7 @@ import { type BatchRejection, rejectBatch } from './batch-validation.ts'
 const ENTRIES_DEFAULT = 100_000
 /** One call removes at most this many expired entries, which takes about a millisecond. */
 const REMOVALS_MAX = 5_000
-/**
- * A batch that was in flight arrives before its connection has been idle for this long, even after several TCP
- * retransmissions.
- */
-const IDLE_MS_MAX = 3_000
-/** How long a rejection is retained if its connection never becomes idle. */
+/** How long a rejection is retained. A producer whose retry another broker has stored may never return to this one. */
 const RETENTION_MS_MAX = 300_000
 /** No topic has a longer name. */
 const TOPIC_LENGTH_MAX = 249
@@ -51,16 +46,14 @@ export interface SentBatch {
   readonly epoch: number
   readonly sequence: number
   readonly recordCount: number
-  /** The idle time of the connection on which the batch has arrived. */
-  readonly idleTime: { totalMs(nowMs: number): number }
+  readonly connectionId: number
 }
 
-interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence' | 'idleTime'> {
+interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence'> {
   readonly rejectedMs: number
-  /** No successor is in flight once the connection's idle time exceeds this. */
-  readonly idleMsMax: number
-  /** The highest sequence that has been rejected on that connection since. */
+  /** These two describe the batch that was rejected last, which is this one or a successor. */
   lastSequence: number
+  lastConnectionId: number
 }
 
 export interface RejectedBatchesOptions {
@@ -81,14 +74,14 @@ export interface OrderedPartition {
 /** Returns null unless the bytes at `at` begin with the header of an idempotent producer's batch. */
 export function sentBatchOf(
   { buffer, at }: { readonly buffer: Buffer; readonly at: number },
-  { topic, index, idleTime }: Pick<SentBatch, 'topic' | 'index' | 'idleTime'>,
+  { topic, index, connectionId }: Pick<SentBatch, 'topic' | 'index' | 'connectionId'>,
 ): SentBatch | null {
   if (buffer.length - at < BATCH_OVERHEAD || batchMagic(buffer, at) !== MAGIC_V2) return null
   const producerId = batchProducerId(buffer, at)
   const sequence = batchBaseSequence(buffer, at)
   if (producerId < 0 || sequence < 0) return null
   const epoch = batchProducerEpoch(buffer, at)
-  return { topic, index, producerId, epoch, sequence, recordCount: batchRecordCount(buffer, at), idleTime }
+  return { topic, index, producerId, epoch, sequence, recordCount: batchRecordCount(buffer, at), connectionId }
 }
 
 export class RejectedBatches {
@@ -118,21 +111,27 @@ export class RejectedBatches {
   /** Must be called for every batch that fails, before any later batch of its connection is appended. */
   add(batch: SentBatch | null, error: ErrorName): void {
     if (batch === null || !isRetried(batch, error) || batch.topic.length > TOPIC_LENGTH_MAX) return
-    const { topic, epoch, sequence, idleTime } = batch
+    const { topic, epoch, sequence, connectionId } = batch
     const key = keyOf(batch)
     this.#removeExpired()
     const known = this.#find(key)
     if (known !== undefined && known.epoch > epoch) return
     if (known !== undefined && this.#blocks(known, batch)) {
-      if (known.idleTime !== idleTime) return
       // A successor that is retried without the earlier batch was not in flight behind it, and takes its place.
-      const isRetry = sequence <= known.lastSequence
+      const isRetry = connectionId === known.lastConnectionId && sequence <= known.lastSequence
       known.lastSequence = sequence
+      known.lastConnectionId = connectionId
       if (!isRetry) return
     }
     const rejectedMs = this.#clock.monotonicMs()
-    const idleMsMax = idleTime.totalMs(rejectedMs) + IDLE_MS_MAX
-    this.#earliest.set(key, { topic, epoch, sequence, idleTime, rejectedMs, idleMsMax, lastSequence: sequence })
+    this.#earliest.set(key, {
+      topic,
+      epoch,
+      sequence,
+      rejectedMs,
+      lastSequence: sequence,
+      lastConnectionId: connectionId,
+    })
   }
 
   /**
@@ -152,7 +151,7 @@ export class RejectedBatches {
   }
 
   /**
-   * Returns the rejection of a batch that was in flight behind a rejected one, and otherwise null. It also replaces
+   * Returns the rejection of a batch that may have been in flight behind a rejected one, and otherwise null. It also replaces
    * OUT_OF_ORDER_SEQUENCE_NUMBER, which is fatal for a retry of librdkafka before 2.3.
    */
   holdBack(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
@@ -181,9 +180,7 @@ export class RejectedBatches {
    */
   #blocks(rejection: Rejection, { epoch, sequence }: Pick<SentBatch, 'epoch' | 'sequence'>): boolean {
     if (epoch !== rejection.epoch || sequence <= rejection.sequence) return false
-    const nowMs = this.#clock.monotonicMs()
-    const mayHaveBeenInFlight = rejection.idleTime.totalMs(nowMs) <= rejection.idleMsMax
-    return mayHaveBeenInFlight && nowMs - rejection.rejectedMs < this.#producerExpirationMs()
+    return this.#clock.monotonicMs() - rejection.rejectedMs < this.#producerExpirationMs()
   }
 
   /** The entries of producers that have found another leader are never looked up again. */
