@@ -31,7 +31,11 @@ export const DISK_EVENTS = {
     run.faulty.add(3)
     cluster.crashBroker(3, { power: true })
     await run.load(20_000, () => !run.state('led').isr.includes(3))
-    run.expect(await run.load(1500 + 6 * ms, () => !isDemoted(run)), 'not back: a demoted replica is needed')
+    // The return waits for three writes of the metadata and three rounds of the log's fsyncs. If segments roll all the
+    // time, a round has five fsyncs, which queue behind those of the other logs.
+    const roundMs = trial.has('small-segments') ? 3 * ms : ms
+    const returnMs = 1500 + 3 * (ms + roundMs)
+    run.expect(await run.load(returnMs, () => !isDemoted(run)), 'not back: a demoted replica is needed')
     await cluster.startBroker(3)
   },
   'a slow disk and a second fault': async (run) => {
