@@ -154,6 +154,19 @@ test('a batch behind a rejected one is not called out of order, unless it is ret
   assert.deepEqual([summary(append(from(1))), summary(append(from(2)))], [3, 4])
 })
 
+test('a transaction that pipelines its batches behind an abandoned one is only delayed', async () => {
+  const { appends, rejectedBatches, append } = await leading()
+  const from = (baseSequence: number) => ({ ...IN_TRANSACTION, baseSequence })
+  rejectedBatches.add(sentOf(from(1)), 'UNKNOWN_TOPIC_OR_PARTITION')
+  const results = [3, 4, 3, 4, 3, 4].map((lowestSequence) => {
+    const guard = appends.guards.take({ producerId: 7, epoch: 5, raisesEpoch: false, lowestSequence })
+    const result = append(from(lowestSequence), { guard })
+    if (result.kind === 'rejected') rejectedBatches.add(sentOf(from(lowestSequence)), result.error)
+    return summary(result)
+  })
+  assert.deepEqual(results, [...Array(4).fill('NOT_LEADER_OR_FOLLOWER'), 2, 3])
+})
+
 /** Producer 7 has epoch 5, and its last marker came from coordinator epoch 3. */
 const MARKERS: [rule: string, isOpen: boolean, Partial<TransactionMarker>, ErrorName | null][] = [
   ['of the current epoch ends the transaction', true, {}, null],

@@ -132,6 +132,13 @@ export class LeaderAppends {
     }
   }
 
+  /** A batch that is out of order only because this broker has rejected an earlier one must be retried. */
+  #rejectOrHoldBack(error: ErrorName, { buffer, at }: Pick<ValidBatch, 'buffer' | 'at'>): AppendResult {
+    const isOutOfOrder = error === 'OUT_OF_ORDER_SEQUENCE_NUMBER'
+    const heldBack = isOutOfOrder ? this.#ports.rejectedBatches.holdBack(buffer, at, this.#partition) : null
+    return heldBack ?? rejectBatch(error)
+  }
+
   /** Throws if the log fails. */
   #appendInSequence(
     request: AppendRequest,
@@ -147,15 +154,11 @@ export class LeaderAppends {
     if (producerId >= 0) {
       const guard = request.guard ?? null
       const rejection = this.guards.check(batch, at, { producers: log.producers, guard })
-      if (rejection !== null) return rejectBatch(rejection)
+      if (rejection !== null) return this.#rejectOrHoldBack(rejection, { buffer: batch, at })
     }
     // This check follows the guard check, to match Kafka's order: duplicate detection first, then transaction
     // verification, then sequence validation.
-    if (sequence.kind === 'error') {
-      const isOutOfOrder = sequence.error === 'OUT_OF_ORDER_SEQUENCE_NUMBER'
-      const heldBack = isOutOfOrder ? this.#ports.rejectedBatches.holdBack(batch, at, this.#partition) : null
-      return heldBack ?? rejectBatch(sequence.error)
-    }
+    if (sequence.kind === 'error') return this.#rejectOrHoldBack(sequence.error, { buffer: batch, at })
     if (overtaking !== null) return overtaking
     if (request.guard !== undefined) {
       const forgotten = forgottenTransaction(log.producers, { producerId, epoch: batchProducerEpoch(batch, at) })

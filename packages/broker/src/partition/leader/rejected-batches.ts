@@ -8,9 +8,9 @@
  * error, whether or not it had the log at that time. The later batch gets NOT_LEADER_OR_FOLLOWER, so that a batch that
  * is held back in error is only delayed.
  *
- * A producer may also abandon a batch without beginning a new epoch, as aiokafka does. Producers retry in order, so a
- * successor that arrives twice on one connection, without the rejected batch between, proves that. Time would prove
- * nothing, because a quota, a slow link or a stalled process can delay a pipelined batch.
+ * A producer may also abandon a batch without beginning a new epoch, as aiokafka and librdkafka 2.0 do. Producers
+ * retry in order, so a successor that arrives twice on one connection, without the rejected batch between, proves that.
+ * Time would prove nothing, because a quota, a slow link or a stalled process can delay a pipelined batch.
  */
 import { BoundedMap, type LimitUse } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
