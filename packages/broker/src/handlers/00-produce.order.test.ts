@@ -73,15 +73,15 @@ test('the parts of a batch that was too large are stored before the next batch',
   assert.deepEqual(errors, ['MESSAGE_TOO_LARGE', HELD_BACK, 'NONE', 'NONE', 'NONE'])
 })
 
-test('a producer that abandons a batch that was too large continues after two retries', async () => {
+test('a producer that abandons a batch that was too large continues after one retry', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { configs: { 'max.message.bytes': '1000' } })
   const half = { value: Buffer.alloc(600) }
   assert.equal(await produceError(client, batch(0, { records: [half, half] })), 'MESSAGE_TOO_LARGE')
   const errors = []
-  for (const sequence of [2, 2, 2, 3]) errors.push(await produceError(client, batch(sequence)))
-  assert.deepEqual(errors, [HELD_BACK, HELD_BACK, 'NONE', 'NONE'])
+  for (const sequence of [2, 2, 3]) errors.push(await produceError(client, batch(sequence)))
+  assert.deepEqual(errors, [HELD_BACK, 'NONE', 'NONE'])
 })
 
 for (const connection of ['same', 'new']) {
@@ -91,9 +91,9 @@ for (const connection of ['same', 'new']) {
     assert.equal(await produceError(client, batch(0)), 'UNKNOWN_TOPIC_OR_PARTITION')
     await fixture.createTopic(other, 't')
     const errors = []
-    for (const sequence of [1, 1, 1, 2])
+    for (const sequence of [1, 1, 2])
       errors.push(await produceError(connection === 'same' ? client : other, batch(sequence)))
-    assert.deepEqual(errors, [HELD_BACK, HELD_BACK, 'NONE', 'NONE'])
+    assert.deepEqual(errors, [HELD_BACK, 'NONE', 'NONE'])
   })
 }
 

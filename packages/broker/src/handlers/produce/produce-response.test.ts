@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
+import { RejectedBatches } from '../../partition/leader/rejected-batches.ts'
 import { batchOf } from '../../testing/broker-fixture.ts'
 import { entriesOf, type NamedBatch, outcomesOf, ProduceFixture } from '../../testing/produce-fixture.ts'
 
@@ -59,6 +60,15 @@ for (const [firstName, first] of Object.entries(FATES)) {
     }
   })
 }
+
+test('a batch that fails after its append is remembered with its partition and its connection', async (t) => {
+  const fixture = await ProduceFixture.open({ 't-0': {}, 't-1': REPLICATED })
+  const add = t.mock.method(RejectedBatches.prototype, 'add')
+  const producing = fixture.produce([['t-1', batchOf({ producerId: 7, producerEpoch: 0, baseSequence: 3 })]])
+  assert.deepEqual(outcomesOf(await fixture.log.time.until(producing)), ['REQUEST_TIMED_OUT'])
+  const remembered = add.mock.calls.map(({ arguments: [sent] }) => [sent?.index, sent?.sequence, sent?.connectionId])
+  assert.deepEqual(remembered, [[1, 3, 1]])
+})
 
 test('a response waits for the fsync of every batch, whichever is last', async () => {
   const names = ['t-0', 't-1', 'u-0']

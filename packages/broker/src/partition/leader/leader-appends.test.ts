@@ -68,7 +68,8 @@ async function leading(
   })
   const append = (batch: TestBatch, request: Partial<AppendRequest> = {}) => {
     const buffer = testBatch(batch)
-    return appends.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, ...request })
+    const waiter = { sent: sentOf(batch), expect() {}, settle() {} }
+    return appends.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter, ...request })
   }
   const mark = (marker: Partial<TransactionMarker> = {}, acks: Acks = -1) =>
     appends.appendMarker({ ...MARKER, ...marker }, { acks, timeoutMs: 1000 })
@@ -149,7 +150,7 @@ test('a batch behind a rejected one is not called out of order, unless it is ret
   rejectedBatches.add(sentOf(from(1)), 'NOT_ENOUGH_REPLICAS')
   assert.equal(summary(append(from(2))), 'NOT_LEADER_OR_FOLLOWER')
   assert.equal(summary(append({ ...from(2), producerEpoch: 4 })), 'INVALID_PRODUCER_EPOCH')
-  for (const _ of ['attempt', 'retry']) rejectedBatches.add(sentOf(from(2)), 'NOT_LEADER_OR_FOLLOWER')
+  assert.equal(summary(append({ ...from(3), transactional: true })), 'INVALID_TXN_STATE')
   assert.equal(summary(append(from(2))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   assert.deepEqual([summary(append(from(1))), summary(append(from(2)))], [3, 4])
 })
@@ -158,13 +159,13 @@ test('a transaction that pipelines its batches behind an abandoned one is only d
   const { appends, rejectedBatches, append } = await leading()
   const from = (baseSequence: number) => ({ ...IN_TRANSACTION, baseSequence })
   rejectedBatches.add(sentOf(from(1)), 'UNKNOWN_TOPIC_OR_PARTITION')
-  const results = [3, 4, 3, 4, 3, 4].map((lowestSequence) => {
+  const results = [3, 4, 3, 4].map((lowestSequence) => {
     const guard = appends.guards.take({ producerId: 7, epoch: 5, raisesEpoch: false, lowestSequence })
     const result = append(from(lowestSequence), { guard })
     if (result.kind === 'rejected') rejectedBatches.add(sentOf(from(lowestSequence)), result.error)
     return summary(result)
   })
-  assert.deepEqual(results, [...Array(4).fill('NOT_LEADER_OR_FOLLOWER'), 2, 3])
+  assert.deepEqual(results, ['NOT_LEADER_OR_FOLLOWER', 'NOT_LEADER_OR_FOLLOWER', 2, 3])
 })
 
 /** Producer 7 has epoch 5, and its last marker came from coordinator epoch 3. */

@@ -132,13 +132,6 @@ export class LeaderAppends {
     }
   }
 
-  /** A batch that is out of order only because this broker has rejected an earlier one must be retried. */
-  #rejectOrHoldBack(error: ErrorName, { buffer, at }: Pick<ValidBatch, 'buffer' | 'at'>): AppendResult {
-    const isOutOfOrder = error === 'OUT_OF_ORDER_SEQUENCE_NUMBER'
-    const heldBack = isOutOfOrder ? this.#ports.rejectedBatches.holdBack(buffer, at, this.#partition) : null
-    return heldBack ?? rejectBatch(error)
-  }
-
   /** Throws if the log fails. */
   #appendInSequence(
     request: AppendRequest,
@@ -148,17 +141,21 @@ export class LeaderAppends {
     const log = this.#log
     const sequence = log.checkSequence(batch, at)
     const producerId = batchProducerId(batch, at)
-    const isInSequence = producerId >= 0 && sequence.kind !== 'error'
-    const overtaking = isInSequence ? this.#ports.rejectedBatches.admit(batch, at, this.#partition) : null
+    const { rejectedBatches } = this.#ports
+    const sent = request.waiter?.sent ?? null
+    const overtaking =
+      sequence.kind === 'error'
+        ? rejectedBatches.holdBack(sent, this.#partition)
+        : rejectedBatches.admit(sent, this.#partition)
     if (sequence.kind === 'duplicate') return this.#alreadyAppended(request, sequence)
     if (producerId >= 0) {
       const guard = request.guard ?? null
       const rejection = this.guards.check(batch, at, { producers: log.producers, guard })
-      if (rejection !== null) return this.#rejectOrHoldBack(rejection, { buffer: batch, at })
+      if (rejection !== null) return rejectOrHoldBack(rejection, overtaking)
     }
     // This check follows the guard check, to match Kafka's order: duplicate detection first, then transaction
     // verification, then sequence validation.
-    if (sequence.kind === 'error') return this.#rejectOrHoldBack(sequence.error, { buffer: batch, at })
+    if (sequence.kind === 'error') return rejectOrHoldBack(sequence.error, overtaking)
     if (overtaking !== null) return overtaking
     if (request.guard !== undefined) {
       const forgotten = forgottenTransaction(log.producers, { producerId, epoch: batchProducerEpoch(batch, at) })
@@ -282,4 +279,9 @@ function markerError(
   const isOld = version >= 2 ? epoch <= known.epoch && !isRetry : epoch < known.epoch
   if (isOld || epoch < 0) return 'INVALID_PRODUCER_EPOCH'
   return coordinatorEpoch < known.coordinatorEpoch ? 'TRANSACTION_COORDINATOR_FENCED' : 'none'
+}
+
+/** A batch that is out of order only because this broker has rejected an earlier one must be retried. */
+function rejectOrHoldBack(error: ErrorName, heldBack: AppendResult | null): AppendResult {
+  return heldBack !== null && error === 'OUT_OF_ORDER_SEQUENCE_NUMBER' ? heldBack : rejectBatch(error)
 }

@@ -15,8 +15,8 @@ test('each log stores the batches of each producer in order, and holds back the 
   await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 300 : 30 }, async (walk) => {
     let nowMs = 0
     const rejections = new RejectedBatches({ monotonicMs: () => nowMs })
-    // `oldest` is the first sequence that is not acknowledged, and `next` the one that the producer sends next. `holds`
-    // is how often the oldest batch may still be held back.
+    // `oldest` is the first sequence that is not acknowledged, and `next` the one that the producer sends next. After an
+    // abandoned batch, the oldest may be held back once on each connection whose id is at least `heldFromId`.
     const streams = ['t', 'u'].flatMap((topicName) =>
       [0, 1].flatMap((index) =>
         [5, 6].map((producerId) => ({
@@ -30,7 +30,7 @@ test('each log stores the batches of each producer in order, and holds back the 
           next: 0,
           isKnown: false,
           connectionId: 0,
-          holds: 0,
+          heldFromId: Infinity,
         })),
       ),
     )
@@ -42,16 +42,20 @@ test('each log stores the batches of each producer in order, and holds back the 
       const buffer = testBatch({ producerId, producerEpoch, baseSequence, count: 1 })
       const log = { producers: { remembersBatchesOf: () => isKnown } }
       const ofLog = isKnown && baseSequence !== oldest ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null
-      const error = fault ?? ofLog ?? rejections.admit(buffer, 0, { topicName, topicId, index, log })?.error
-      if (error === undefined) {
-        assert.equal(baseSequence, stream.oldest++, 'A batch has overtaken another')
-        Object.assign(stream, { isKnown: true, holds: 0 })
-        return
-      }
-      assert.ok(baseSequence !== oldest || fault !== null || stream.holds-- > 0, `The oldest batch got ${error}`)
       // One producer names the topic, and the other gives its id.
       const topic = producerId === 5 ? topicName : topicId
-      rejections.add(sentBatchOf({ buffer, at: 0 }, { topic, index, connectionId }), error)
+      const sent = sentBatchOf({ buffer, at: 0 }, { topic, index, connectionId })
+      const error = fault ?? ofLog ?? rejections.admit(sent, { topicName, topicId, log })?.error
+      if (error === undefined) {
+        assert.equal(baseSequence, stream.oldest++, 'A batch has overtaken another')
+        Object.assign(stream, { isKnown: true, heldFromId: Infinity })
+        return
+      }
+      if (baseSequence === oldest && fault === null) {
+        assert.ok(connectionId >= stream.heldFromId, `The oldest batch got ${error}`)
+        stream.heldFromId = connectionId + 1
+      }
+      rejections.add(sent, error)
     }
 
     await walk.take(
@@ -64,16 +68,15 @@ test('each log stores the batches of each producer in order, and holds back the 
         ],
         'a producer abandons its batches, and bumps its epoch': () => {
           const stream = walk.pick(streams)
-          Object.assign(stream, { producerEpoch: stream.producerEpoch + 1, oldest: 0, next: 0, holds: 0 })
+          Object.assign(stream, { producerEpoch: stream.producerEpoch + 1, oldest: 0, next: 0, heldFromId: Infinity })
         },
         'a new producer abandons its batches after a timeout, and keeps its epoch': () => {
           const stream = walk.pick(streams)
-          if (!stream.isKnown) Object.assign(stream, { oldest: stream.next, holds: 2 })
+          if (!stream.isKnown) Object.assign(stream, { oldest: stream.next, heldFromId: 0 })
         },
         'a producer reconnects': () => {
           const stream = walk.pick(streams)
           Object.assign(stream, { connectionId: stream.connectionId + 1, next: stream.oldest })
-          if (stream.holds > 0) stream.holds = 2
         },
         'another broker stores the batches of a topic, which is then recreated': () => {
           const name = walk.pick(['t', 'u'])

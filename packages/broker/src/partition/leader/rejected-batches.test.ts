@@ -100,21 +100,16 @@ const CASES: [rule: string, ...Step[]][] = [
   ],
   ['a stall is no sign that a batch was abandoned', rejected(0), 60_000, blocked(1), 60_000, blocked(2), passes(0)],
   ['an abandoned batch gives way to a later rejection', rejected(0), rejected(1), rejected(1), blocked(2), passes(1)],
-  [
-    'a batch that is retried on a new connection takes the place of its predecessor too',
-    rejected(0),
-    blocked(1, RECONNECTED),
-    blocked(1, RECONNECTED),
-    passes(1, RECONNECTED),
-  ],
-  [
-    'a batch that is retried without its predecessor takes its place',
-    rejected(0),
-    blocked(1),
-    blocked(1),
-    blocked(2),
-    passes(1),
-  ],
+  ['a batch that is retried without its predecessor passes', rejected(0), blocked(1), blocked(2), passes(1), passes(2)],
+  ['so does one that is retried on a new connection', rejected(0), blocked(1, RECONNECTED), passes(1, RECONNECTED)],
+  ['a retry ends the wait for a rejection by topic id too', rejected(0, { topic: 'T' }), blocked(1), passes(1)],
+  ['a retry waits for the batch before it', rejected(0), blocked(2), blocked(1), blocked(2), passes(1)],
+  ['a rejected retry blocks its successors again', rejected(0), blocked(1), blocked(2), rejected(1), blocked(2)],
+  ['the same holds across ids and names', rejected(0, { topic: 'T' }), blocked(2), rejected(1), blocked(2)],
+  ['a batch that was stored slowly is no retry', rejected(0), rejected(1), rejected(3), blocked(2)],
+  ['five successors are remembered', rejected(0), ...[1, 2, 3, 4, 5, 6].map((one) => blocked(one)), passes(2)],
+  ['a sixth successor evicts the first', rejected(0), ...[1, 2, 3, 4, 5, 6, 1].map((one) => blocked(one))],
+  ['a producer that abandons its successor too needs one retry', rejected(0), blocked(1), blocked(2), passes(2)],
   [
     'a retry behind its predecessor is still blocked',
     rejected(0),
@@ -147,10 +142,10 @@ for (const [rule, ...steps] of CASES) {
         const { sequence: baseSequence, producerId = 5, epoch: producerEpoch = 2, topic = 't', index = 0 } = step
         const batch = testBatch({ producerId, producerEpoch, baseSequence, count: step.count ?? 1 })
         const buffer = Buffer.concat([Buffer.alloc(3), batch])
-        const partition = { topicId: topic.toUpperCase(), topicName: topic, index, log: { producers } }
-        const outcome = 'error' in step ? step.error : (batches.admit(buffer, 3, partition)?.error ?? 'NONE')
-        if (outcome !== 'NONE')
-          batches.add(sentBatchOf({ buffer, at: 3 }, { topic, index, connectionId: step.connectionId ?? 1 }), outcome)
+        const partition = { topicId: topic.toUpperCase(), topicName: topic, log: { producers } }
+        const sent = sentBatchOf({ buffer, at: 3 }, { topic, index, connectionId: step.connectionId ?? 1 })
+        const outcome = 'error' in step ? step.error : (batches.admit(sent, partition)?.error ?? 'NONE')
+        if (outcome !== 'NONE') batches.add(sent, outcome)
         if ('outcome' in step) return { ...step, outcome }
       }
       return step

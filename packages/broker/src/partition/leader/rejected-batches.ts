@@ -8,9 +8,9 @@
  * error, whether or not it had the log at that time. The later batch gets NOT_LEADER_OR_FOLLOWER, so that a batch that
  * is held back in error is only delayed.
  *
- * A producer may also abandon a batch without beginning a new epoch, as aiokafka and librdkafka 2.0 do. Producers
- * retry in order, so a successor that arrives twice on one connection, without the rejected batch between, proves that.
- * Time would prove nothing, because a quota, a slow link or a stalled process can delay a pipelined batch.
+ * A producer may also abandon a batch without beginning a new epoch, as aiokafka, librdkafka 2.0 and Java can.
+ * Producers retry in order, so a successor that arrives twice on one connection, without the rejected batch between,
+ * proves that. Time would prove nothing, because a quota, a slow link or a stalled process can delay a pipelined batch.
  */
 import { BoundedMap, type LimitUse } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -32,6 +32,8 @@ const ENTRIES_DEFAULT = 100_000
 const REMOVALS_MAX = 5_000
 /** How long a rejection is retained. A producer whose retry another broker has stored may never return to this one. */
 const RETENTION_MS_MAX = 300_000
+/** Kafka's limit on the batches that an idempotent producer has in flight to a partition. */
+const IN_FLIGHT_MAX = 5
 /** No topic has a longer name. */
 const TOPIC_LENGTH_MAX = 249
 
@@ -51,9 +53,8 @@ export interface SentBatch {
 
 interface Rejection extends Pick<SentBatch, 'topic' | 'epoch' | 'sequence'> {
   readonly rejectedMs: number
-  /** These two describe the batch that was rejected last, which is this one or a successor. */
-  lastSequence: number
-  lastConnectionId: number
+  /** The sequences of the last successors that were rejected since, all on one connection. */
+  successors: { readonly connectionId: number; readonly sequences: readonly number[] } | null
 }
 
 export interface RejectedBatchesOptions {
@@ -67,7 +68,6 @@ export interface RejectedBatchesOptions {
 export interface OrderedPartition {
   readonly topicId: string
   readonly topicName: string
-  readonly index: number
   readonly log: { readonly producers: { remembersBatchesOf(producerId: number): boolean } }
 }
 
@@ -111,53 +111,44 @@ export class RejectedBatches {
   /** Must be called for every batch that fails, before any later batch of its connection is appended. */
   add(batch: SentBatch | null, error: ErrorName): void {
     if (batch === null || !isRetried(batch, error) || batch.topic.length > TOPIC_LENGTH_MAX) return
-    const { topic, epoch, sequence, connectionId } = batch
+    const { topic, epoch, sequence } = batch
     const key = keyOf(batch)
     this.#removeExpired()
     const known = this.#find(key)
     if (known !== undefined && known.epoch > epoch) return
-    if (known !== undefined && this.#blocks(known, batch)) {
-      // A successor that is retried without the earlier batch was not in flight behind it, and takes its place.
-      const isRetry = connectionId === known.lastConnectionId && sequence <= known.lastSequence
-      known.lastSequence = sequence
-      known.lastConnectionId = connectionId
-      if (!isRetry) return
-    }
+    if (known !== undefined && this.#precedes(known, batch)) return noteSuccessor(known, batch)
     const rejectedMs = this.#clock.monotonicMs()
-    this.#earliest.set(key, {
-      topic,
-      epoch,
-      sequence,
-      rejectedMs,
-      lastSequence: sequence,
-      lastConnectionId: connectionId,
-    })
+    this.#earliest.set(key, { topic, epoch, sequence, rejectedMs, successors: null })
   }
 
   /**
    * Decides on a batch that the log's sequence check has passed. Returns null if it may be appended, and forgets the
    * rejection then.
    */
-  admit(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
+  admit(batch: SentBatch | null, partition: OrderedPartition): BatchRejection | null {
     this.#removeExpired()
-    if (this.#earliest.size === 0) return null
+    if (batch === null || this.#earliest.size === 0) return null
     // If the log has batches of the producer, its own sequence check has established the order.
-    const heldBack = this.holdBack(batch, at, partition)
-    if (heldBack !== null && !partition.log.producers.remembersBatchesOf(batchProducerId(batch, at))) return heldBack
-    const epoch = batchProducerEpoch(batch, at)
-    for (const key of keysOf(batch, at, partition))
-      if (epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
+    const heldBack = this.holdBack(batch, partition)
+    if (heldBack !== null && !partition.log.producers.remembersBatchesOf(batch.producerId)) return heldBack
+    for (const key of keysOf(batch, partition))
+      if (batch.epoch >= (this.#earliest.get(key)?.epoch ?? Infinity)) this.#earliest.delete(key)
     return null
   }
 
   /**
-   * Returns the rejection of a batch that may have been in flight behind a rejected one, and otherwise null. It also replaces
-   * OUT_OF_ORDER_SEQUENCE_NUMBER, which is fatal for a retry of librdkafka before 2.3.
+   * Returns the rejection of a batch that may have been in flight behind a rejected one, and otherwise null. It also
+   * replaces OUT_OF_ORDER_SEQUENCE_NUMBER, which is fatal for a retry of librdkafka before 2.3. Call this or `admit`
+   * once for each arrival, because a second call counts as a retry.
    */
-  holdBack(batch: Buffer, at: number, partition: OrderedPartition): BatchRejection | null {
-    const sent = { epoch: batchProducerEpoch(batch, at), sequence: batchBaseSequence(batch, at) }
-    const earlier = keysOf(batch, at, partition).flatMap((key) => this.#find(key) ?? [])
-    return earlier.some((one) => this.#blocks(one, sent)) ? rejectBatch('NOT_LEADER_OR_FOLLOWER', OVERTAKES) : null
+  holdBack(batch: SentBatch | null, partition: OrderedPartition): BatchRejection | null {
+    if (batch === null) return null
+    const known = keysOf(batch, partition).flatMap((key) => this.#find(key) ?? [])
+    const earlier = known.filter((one) => this.#precedes(one, batch))
+    // The first retry without the earlier batch must pass, because a producer may have no second one.
+    if (earlier.every((one) => successorsOn(batch.connectionId, one).includes(batch.sequence))) return null
+    for (const one of earlier) noteSuccessor(one, batch)
+    return rejectBatch('NOT_LEADER_OR_FOLLOWER', OVERTAKES)
   }
 
   /**
@@ -175,10 +166,10 @@ export class RejectedBatches {
   }
 
   /**
-   * Whether the batch must wait for the retry of the rejected one. Once a producer's state can have expired, another
-   * broker may have stored that retry although the log does not know the producer.
+   * Whether the rejected batch comes before this one. Once a producer's state can have expired, another broker may have
+   * stored its retry although the log does not know the producer.
    */
-  #blocks(rejection: Rejection, { epoch, sequence }: Pick<SentBatch, 'epoch' | 'sequence'>): boolean {
+  #precedes(rejection: Rejection, { epoch, sequence }: SentBatch): boolean {
     if (epoch !== rejection.epoch || sequence <= rejection.sequence) return false
     return this.#clock.monotonicMs() - rejection.rejectedMs < this.#producerExpirationMs()
   }
@@ -203,12 +194,21 @@ function isRetried({ recordCount }: SentBatch, error: ErrorName): boolean {
   return isRetriable(error) || (error === 'MESSAGE_TOO_LARGE' && recordCount > 1)
 }
 
+function successorsOn(connectionId: number, { successors }: Rejection): readonly number[] {
+  return successors?.connectionId === connectionId ? successors.sequences : []
+}
+
+/** Later successors are forgotten, because they must now wait for this one. */
+function noteSuccessor(rejection: Rejection, { connectionId, sequence }: SentBatch): void {
+  const earlier = successorsOn(connectionId, rejection).filter((one) => one < sequence)
+  rejection.successors = { connectionId, sequences: [...earlier, sequence].slice(-IN_FLIGHT_MAX) }
+}
+
 function keyOf({ topic, index, producerId }: Pick<SentBatch, 'topic' | 'index' | 'producerId'>): string {
   return `${producerId} ${index} ${topic}`
 }
 
 /** A request names its topic by id or by name. */
-function keysOf(batch: Buffer, at: number, { topicId, topicName, index }: OrderedPartition): string[] {
-  const producerId = batchProducerId(batch, at)
+function keysOf({ producerId, index }: SentBatch, { topicId, topicName }: OrderedPartition): string[] {
   return [topicId, topicName].map((topic) => keyOf({ topic, index, producerId }))
 }
