@@ -150,6 +150,7 @@ test('a batch behind a rejected one is not called out of order, unless it is ret
   rejectedBatches.add(sentOf(from(1)), 'NOT_ENOUGH_REPLICAS')
   assert.equal(summary(append(from(2))), 'NOT_LEADER_OR_FOLLOWER')
   assert.equal(summary(append({ ...from(2), producerEpoch: 4 })), 'INVALID_PRODUCER_EPOCH')
+  assert.equal(summary(append(from(4), { waiter: undefined })), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   assert.equal(summary(append({ ...from(3), transactional: true })), 'INVALID_TXN_STATE')
   assert.equal(summary(append(from(2))), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   assert.deepEqual([summary(append(from(1))), summary(append(from(2)))], [3, 4])

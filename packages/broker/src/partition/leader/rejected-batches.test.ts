@@ -72,7 +72,7 @@ const CASES: [rule: string, ...Step[]][] = [
     59_999,
     blocked(5),
     1,
-    passes(5),
+    passes(6),
   ],
   ['such a rejection gives way to a later one', { expirationMs: 60_000 }, rejected(0), 60_000, rejected(5), blocked(6)],
   ['a corrupt batch is retried', rejected(0, { error: 'CORRUPT_MESSAGE' }), blocked(1)],
