@@ -32,6 +32,8 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
   }
 
   async open({ historyRevisionsMax }: { historyRevisionsMax?: number } = {}): Promise<MetadataStore> {
+    // All prefixes share etcd's revision, so the expiry of an earlier test's lease would count as a commit of this one.
+    for (const { prefix } of this.#opened.values()) await this.#untilNoLeases(prefix)
     const store = await this.#openAt(`/contract-${this.#opened.size}`)
     return historyRevisionsMax === undefined ? store : this.#forgetful(store, historyRevisionsMax)
   }
@@ -41,10 +43,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
     proxy.disconnect()
     this.#crashed.push(store as EtcdStore)
     const reopened = await this.#openAt(prefix)
-    await waitUntil('the leases of dead clients to expire', async () => {
-      const { entries } = await reopened.read('~leases/')
-      return entries.length === 0 ? { found: entries } : { missing: `${entries.length} are there` }
-    })
+    await this.#untilNoLeases(prefix)
     return reopened
   }
 
@@ -77,6 +76,14 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
     const store = await openStore({ addresses: [proxy.address], prefix, compacts: true })
     this.#opened.set(store, { prefix, proxy })
     return store
+  }
+
+  async #untilNoLeases(prefix: string): Promise<void> {
+    const range = { key: `${prefix}/~leases/`, rangeEnd: Buffer.from(`${prefix}/~leases0`) }
+    await waitUntil('the leases of dead clients to expire', async () => {
+      const { kvs } = await this.#channel.call(RANGE, range, TIMEOUT)
+      return kvs.length === 0 ? { found: kvs } : { missing: `${kvs.length} are there` }
+    })
   }
 
   /** Drops the connection after etcd has committed and before its response arrives. */
@@ -128,6 +135,7 @@ function runContract(): void {
     reopenAfterCrash: (store) => stores.reopenAfterCrash(store),
     loseNextResponse: (store) => stores.loseNextResponse(store),
     endLease: (store, lease) => stores.endLease(store, lease),
+    leaseTtlMs: 12_000,
     settle: () => stores.settle(),
   })
 }
