@@ -127,6 +127,16 @@ test('with protobufJson, a bytes field takes base64, and without it text, also i
   )
 })
 
+test('without protobufJson, a bytes field that may be base64 is rejected, as by ottla produce', async (t) => {
+  const schema = 'syntax = "proto3"; message M { bytes digest = 1; }'
+  await using fixture = await gatewayFixture({ call: registryWith(schema, 'PROTOBUF') })
+  const post = (digest: string) => fixture.gateway.request(`${URL}?encode=value`, { body: JSON.stringify({ digest }) })
+  assert.equal((await post('0xdeadbeef')).status, 200)
+  const { text } = await post('3q2+7w==')
+  t.todo('The gateway and the console can store base64 as text')
+  assert.match(text, /protobufJson=true/)
+})
+
 test('protobufJson has no effect on a schema of another type', async () => {
   await using fixture = await gatewayFixture({ call: registryWith(POINT) })
   await fixture.gateway.request(`${URL}?encode=value&protobufJson=true`, { body: '{"x":1,"y":2}' })

@@ -108,6 +108,13 @@ test('reports a changed decimal scale or timestamp unit as a warning', () => {
   assert.deepEqual(findings(time('millis'), 'long'), [])
 })
 
+test('a changed decimal scale is incompatible', (t) => {
+  const decimal = (scale: number): object => ({ type: 'bytes', logicalType: 'decimal', precision: 9, scale })
+  const found = findings(decimal(4), decimal(2))
+  t.todo('A changed decimal scale or timestamp unit passes the schema check')
+  assert.deepEqual(found, ['error LOGICAL_TYPE_CHANGED'])
+})
+
 test('checks large unions and exponentially expanding types within the work budget', () => {
   const union = Array.from({ length: 5_000 }, (_, index) => record({ id: 'int' }, `R${index}`))
   assert.deepEqual(findings(union, union.toReversed()), [])

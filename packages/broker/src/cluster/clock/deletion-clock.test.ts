@@ -102,6 +102,15 @@ test('a sole broker waits for an hour of running time after a jump, across a res
   assert.match(logger.lines[2]!.message, /follows this machine's clock/)
 })
 
+test('a sole broker deletes nothing early, however long its clock stays ahead', async (t) => {
+  const { time, started, trueMs } = fixture()
+  const clock = await started()
+  time.jumpWall(8 * DAY)
+  await time.run(2 * HOUR)
+  t.todo('A single broker deletes early if its clock stays ahead')
+  assert.equal(clock.deletionMs(), trueMs())
+})
+
 test('a broker that runs for 45 minutes a day deletes by the time of its previous run, even if its clock is then wrong', async () => {
   const { time, started } = fixture()
   const lagsInDays: number[] = []
