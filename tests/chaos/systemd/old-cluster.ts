@@ -58,8 +58,8 @@ async function changeUnits(site: Site): Promise<void> {
     [block('older-releases', 'npm uninstall')],
     [
       'systemctl stop ottla',
-      block('backup', 'diff -r'),
-      block('backup', 'ottla.old'),
+      block('disk-copies', 'diff -r'),
+      block('disk-copies', 'ottla.old'),
       `${COPY_UNIT}; systemctl daemon-reload; systemctl start ottla`,
     ],
   ]
