@@ -65,18 +65,19 @@ for (const { name, commit, format } of IS_NIGHTLY ? older.slice(0, -2) : older.s
   )
 }
 
-test('an older cluster can roll only to the last release, and from there to this version and back', forCluster, () =>
+test('an older cluster can roll only to 1.1.0, and from there to this version and back', forCluster, () =>
   withCluster(lastOlder, async (mixed) => {
     const { cluster } = mixed
-    const [before, last] = [await mixed.level(), await commandOf(releases().at(-1)!.commit)]
+    const before = await mixed.level()
+    const bridge = await commandOf(releases().find(({ name }) => name === '1.1.0')!.commit)
     const ids = await mixed.inOrder()
     await cluster.broker(ids[0]!).stop()
     await assert.rejects(cluster.restart(ids[0]!), { errors: /a release before 0\.5\.0 still runs on brokers/ })
     await cluster.restart(ids[0]!, { ottla: lastOlder })
-    for (const id of ids) await mixed.become(id, { ottla: last })
+    for (const id of ids) await mixed.become(id, { ottla: bridge })
     assert.equal(await mixed.level(), before)
     const [follower] = await mixed.inOrder()
-    for (const ottla of [OTTLA, last]) await mixed.become(follower!, { ottla })
+    for (const ottla of [OTTLA, bridge]) await mixed.become(follower!, { ottla })
     assert.equal(await mixed.level(), METADATA_LEVEL_MIN)
     for (const id of await mixed.inOrder()) await mixed.become(id)
   }),

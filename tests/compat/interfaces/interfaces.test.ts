@@ -70,7 +70,7 @@ const TYPED_PLANTS: readonly Plant[] = [
 const NEW_EVENTS: readonly Plant[] = [
   ['packages/client/src/client-events.ts', 'export type ClientEventData =', "$& | { readonly type: 'new'; readonly count: number }"],
   ['packages/streams/src/runtime/options.ts', 'export type StreamsEventData =', "$& | { readonly type: 'new' }"],
-  ['packages/streams/src/topology.ts', 'export type TaskEvent =', "$& | { readonly type: 'other'; readonly source: string }"],
+  ['packages/streams/src/topology.ts', 'export type TaskEvent =', "$& { readonly type: 'other'; readonly source: string } |"],
 ]
 
 function planted(root: string, plants: readonly Plant[]): Checkout {

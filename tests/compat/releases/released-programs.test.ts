@@ -38,7 +38,7 @@ type Upgrade = readonly [named: string, file: string, from: string | RegExp, to:
 /** By the release from which a user upgrades. Delete its list when the next one is recorded. */
 // biome-ignore format: one row for each edit
 const UPGRADES: Readonly<Record<string, readonly Upgrade[]>> = {
-  '1.1.0': [],
+  '2.0.0': [],
 }
 const RUN_MS_MAX = 600_000
 
