@@ -52,6 +52,7 @@ const CODES: Readonly<Record<string, number>> = {
   EACCES: EXIT_DENIED,
   AuthenticationError: EXIT_DENIED,
   DeniedError: EXIT_DENIED,
+  GROWTH_DENIED: EXIT_DENIED,
   'not-root': EXIT_DENIED,
   HiddenTopicsError: EXIT_DENIED,
   NotFoundError: EXIT_NOT_FOUND,

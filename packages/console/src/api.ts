@@ -10,6 +10,7 @@ import type {
   AclWarning,
   BrokerSummary,
   HostSummary,
+  KeyOrder,
   Problem,
   Rates,
   StoredPart,
@@ -171,6 +172,8 @@ export interface Partition {
 /** The request body of `POST /topics/NAME/partitions`, with the new partition count. */
 export interface PartitionTotal {
   readonly total: number
+  /** Required if the verdict of the plan is `choose`. `keep` waits for at most 30 seconds. */
+  readonly order?: KeyOrder
 }
 
 /**

@@ -183,6 +183,58 @@ export interface TopicGroup {
   readonly unconfirmed?: true
 }
 
+/** A group that has offsets in a topic, or a member that subscribes to it. */
+export interface DependentGroup {
+  readonly name: string
+  /** `streams`: known to be an application of `ottla/streams` or Kafka Streams. A job queue is a `share` group. */
+  readonly kind: 'consumer' | 'share' | 'streams'
+  /** False if the group is stopped, or has left the topic. */
+  readonly isRunning: boolean
+  /** Whether it is a stream application that keeps state for each partition of the topic. Null if it may be one. */
+  readonly keepsState: boolean | null
+}
+
+/** A group that may or may not read a topic. */
+export interface UncheckedGroup {
+  /** Null if the list of groups itself may be incomplete. */
+  readonly group: string | null
+  readonly reason: 'not-authorized' | 'unavailable' | 'rebalancing'
+}
+
+/** `keep` waits until the writers have stopped and the groups have caught up. `ignore` does not. */
+export type KeyOrder = 'keep' | 'ignore'
+
+/**
+ * A topic grows at once if it is `empty`, or `unread` by any group but share groups. With `choose`, it needs a
+ * `KeyOrder`. The others are refusals.
+ */
+export type GrowthVerdict =
+  'empty' | 'unread' | 'choose' | 'compacted' | 'feeds-state' | 'settings-unknown' | 'state-unknown'
+
+export interface GroupBacklog {
+  readonly group: string
+  /** In offsets. A partition without a commit counts from its oldest record. */
+  readonly lag: number
+  /** The partitions that have records, but no commit. */
+  readonly uncommitted: readonly number[]
+  /** Whether the records could not be read, so that the lag may consist of transaction markers. */
+  readonly mayBeMarkers: boolean
+}
+
+/** `GET /topics/NAME/partitions/plan`: whether the topic may get more partitions, and who depends on it. */
+export interface GrowthPlan {
+  readonly topic: string
+  /** The present count. */
+  readonly partitions: number
+  readonly verdict: GrowthVerdict
+  readonly groups: readonly DependentGroup[]
+  readonly unchecked: readonly UncheckedGroup[]
+  /** The groups that must catch up if the order is to be kept. */
+  readonly backlogs: readonly GroupBacklog[]
+  /** For `compacted` and `feeds-state`: the commands that copy the topic into one with the new count. */
+  readonly recipe: readonly string[]
+}
+
 export interface StoredPart {
   /** The size in bytes, or null if the leader has not determined it yet. */
   readonly bytes: number | null

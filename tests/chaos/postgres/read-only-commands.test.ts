@@ -25,7 +25,7 @@ const [EXIT_USAGE, EXIT_UNREACHABLE] = [2, 3]
 
 /** The commands that have no form that only looks, or that serve until they are stopped, or need an installed host. */
 const ALWAYS_WRITE = [
-  ...['serve', 'registry serve', 'topic create', 'topic add-partitions', 'schema register'],
+  ...['serve', 'registry serve', 'topic create', 'schema register'],
   ...[
     'group alter',
     'queue retry',
@@ -58,6 +58,7 @@ const LOOKS: Readonly<Record<string, readonly string[]>> = {
   'topic list': ['--internal'],
   'topic describe': ['orders', '! typo'],
   'topic alter': ['orders --replication-factor 1'],
+  'topic add-partitions': ['orders --total 9 --dry-run'],
   'topic delete': ['orders --dry-run'],
   'topic offsets': ['orders', '! typo'],
   'topic export': ['orders --to $FILES/export'],

@@ -1,7 +1,13 @@
 /** Changes that delete or replace something, and what the pages show of the changes of others. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { alterQuotas, createTopics, describeTopics, incrementalAlterConfigs } from '@ottla/client/admin'
+import {
+  alterGroupOffsets,
+  alterQuotas,
+  createTopics,
+  describeTopics,
+  incrementalAlterConfigs,
+} from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { succeed } from '../../support/processes.ts'
 import { waitUntil } from '../../support/wait-until.ts'
@@ -24,6 +30,35 @@ export function changeTasks(started: () => ThreeMachines): void {
         async () => (await describeTopics(started().client, [name]))[0]!.partitions[0]?.replicas.length === replicas,
       )
     }
+  })
+
+  test('a topic grows only as its plan allows, and Cancel ends the wait for the order', async () => {
+    const { client } = started()
+    const compacted = { name: 'latest', partitions: 1, configs: { 'cleanup.policy': 'compact' } }
+    await createTopics(client, [{ name: 'growing', partitions: 1 }, compacted])
+    await using producer = new Producer(client)
+    for (const topic of ['growing', 'latest']) await producer.send(topic, { key: 'k', value: 'v' })
+    const commit = (offset: number) =>
+      alterGroupOffsets(client, 'growers', { offsets: [{ topic: 'growing', partition: 0, offset }] })
+    await commit(0)
+    const refused = await dialogOf(await started().open('/topics/latest?tab=partitions'), 'Add partitions')
+    await isBlockedBy(refused, 'This topic cannot grow.')
+    await refused.getByText('ottla topic create latest-v2 --partitions 2 --set cleanup.policy=compact').waitFor()
+
+    const page = await started().open('/topics/growing?tab=partitions')
+    const dialog = await dialogOf(page, 'Add partitions')
+    await dialog.getByText('growers: consumer group, not reading now, lag 1').waitFor()
+    await isBlockedBy(dialog, 'Waiting for the groups to catch up.')
+    assert.equal(await commandIn(dialog), 'ottla topic add-partitions growing --total 2 --keep-order')
+    await commit(1)
+    // If the cancelled request went on, it would end first, and the second would fail as stale.
+    await dialog.getByRole('button', { name: 'Add partitions' }).click()
+    await dialog.getByRole('button', { name: 'Cancel' }).click()
+    await dialogOf(page, 'Add partitions')
+    await dialog.getByLabel('Total partitions').fill('3')
+    await confirm(dialog)
+    await page.getByText('Restart the writers now.').waitFor()
+    await waitUntil('the growth', async () => (await describeTopics(client, ['growing']))[0]!.partitions.length === 3)
   })
 
   test('a retention needs a unit, and says how many records it deletes', async () => {

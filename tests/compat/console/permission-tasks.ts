@@ -139,6 +139,7 @@ export function permissionTasks(started: () => SecuredConsole): void {
     await dialog.getByRole('textbox', { name: 'Value' }).fill(GROUP)
     await runShown(dialog, async () => (await readValues(client, topic)).includes(GROUP))
     await dialogOf(page, 'Add partitions')
+    await dialog.getByText('Ignore the order').click()
     await runShown(dialog, async () => (await partitionCount()) === 2)
 
     await goTo(page, `/groups/${encodeURIComponent(GROUP)}`)

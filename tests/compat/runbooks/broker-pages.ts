@@ -1,4 +1,5 @@
 /** The runbooks that need only standalone brokers. */
+import assert from 'node:assert/strict'
 import { appendFileSync, copyFileSync, globSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { TestProvider } from '@ottla/broker/testing/identity-provider.ts'
@@ -90,7 +91,28 @@ export async function commandLine(page: ManualPage): Promise<void> {
 
   await using undamaged = await startBroker(page, { data: 'undamaged' })
   await createTopic(undamaged, { name: 'orders' }, THREE_RECORDS.slice(0, 2))
-  await page.run('add-partitions')
+  await page.run('topic alter')
+}
+
+export async function scaling(page: ManualPage): Promise<void> {
+  await using broker = await startBroker(page)
+  const customers = [0, 1].map((partition) => ({ partition, key: `customer-${partition}`, value: 'address' }))
+  // Rates and ages depend on the machine, and so does the order of the clients.
+  maskEach(page, /(?<=ottla-client )\S+|(?:-|\S+ \S+\/s|SIZE\/s) (?:now|\d+ \w+ ago)$|\d+ \w+ ago/g)
+  page.mask((lines) => lines.toSorted())
+  await createTopic(broker, { name: 'orders', partitions: 3 })
+  const send = (count: number) => `seq ${count} | ottla produce orders -X client.id=shop > /dev/null 2>&1`
+  await page.shell(`${send(20)}; ottla consume orders --group billing --from beginning --count 20 -X client.id=billing`)
+  await page.shell(send(7))
+  await page.run('--dry-run')
+  await page.shell('ottla consume orders --group billing --count 7 -X client.id=billing')
+  await page.run('--keep-order')
+
+  await createTopic(broker, { name: 'customers', partitions: 2, configs: { 'cleanup.policy': 'compact' } }, customers)
+  const refusal = await page.shell('ottla topic add-partitions customers --total 4 --ignore-order', { exitCode: 1 })
+  const recipe = page.unused.find(({ code }) => code.includes('customers-v2'))!.code
+  for (const line of recipe.trim().split('\n')) assert.ok(refusal.includes(`  ${line}\n`), refusal)
+  await page.run('customers-v2')
 }
 
 export async function configuration(page: ManualPage): Promise<void> {

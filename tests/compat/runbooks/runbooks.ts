@@ -28,6 +28,7 @@ export const RUNBOOKS: Readonly<Record<string, Runbook>> = {
   etcd: [cluster.etcd, 'etcd-server'],
   security: [broker.security, 'openssl'],
   listeners: [broker.listeners, 'openssl'],
+  scaling: [broker.scaling],
   'tiered-storage': [broker.tieredStorage],
   'recover-from-bucket': [recovery.recoverFromBucket],
   audit: [broker.audit, 'python3'],

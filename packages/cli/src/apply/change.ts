@@ -1,5 +1,7 @@
 /** The unit of a plan of `ottla apply`. */
 import type { Client } from '@ottla/client'
+import type { OrderOptions } from '../commands/topic-growth.ts'
+import type { CommandContext } from '../context.ts'
 
 export const PRUNABLE = ['topics', 'settings', 'users', 'acls'] as const
 
@@ -29,4 +31,6 @@ export interface Planning {
   readonly client: Client
   readonly signal: AbortSignal
   readonly prune: ReadonlySet<(typeof PRUNABLE)[number]>
+  readonly context: CommandContext
+  readonly options: OrderOptions & { readonly execute?: boolean }
 }

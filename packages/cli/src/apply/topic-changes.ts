@@ -5,7 +5,6 @@
 import {
   type ConfigChange,
   type ConfigEntry,
-  createPartitions,
   createTopics,
   deleteTopics,
   describeConfigs,
@@ -15,9 +14,10 @@ import {
   type TopicDescription,
 } from '@ottla/client/admin'
 import { canonical, TOPIC_KEYS } from '@ottla/config'
-import { retryChange } from '@ottla/insight/changes'
-import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
+import { needsGrowth, planGrowth, refusalOf, retryChange } from '@ottla/insight/changes'
+import { ClusterMemory, replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
 import { settingWarnings } from '../cluster/setting-warnings.ts'
+import { grow, growthOf, planText } from '../commands/topic-growth.ts'
 import { CLUSTER_SPECIFIC_SETTINGS } from '../commands/topic-like.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { countOf } from '../output/output.ts'
@@ -84,24 +84,32 @@ async function currentFactorOf(name: string, { client, signal }: Planning): Prom
 }
 
 async function growth(
-  { name, partitions: total }: DeclaredTopic,
+  { name, partitions: total, settings }: DeclaredTopic,
   { partitions: { length } }: TopicDescription,
-  { client, signal }: Planning,
+  { client, context, options }: Planning,
 ): Promise<Change[]> {
   if (total === undefined || total === length) return []
   if (total < length)
     throw new CommandError(
       `Cannot apply topic "${name}": it has ${length} partitions, which cannot be reduced to ${total}`,
     )
-  const grow = async (validateOnly: boolean) =>
-    (await createPartitions(client, [{ name, total }], { validateOnly, signal }))[0]!.error
-  throwFirst([await grow(true)])
-  const attempt = async (mayBeDone: boolean): Promise<void> => {
-    const error = await grow(false)
-    if (!mayBeDone || error?.error !== 'INVALID_PARTITIONS') throwFirst([error])
+  const cleanupPolicy = settings.get('cleanup.policy')
+  const request = { ...growthOf(context, { topic: name, total }, options), cleanupPolicy }
+  if (!(await needsGrowth(client, request))) return []
+  const access = { client, memory: new ClusterMemory(context.clock) }
+  const plan = await planGrowth(access, request)
+  const refusal = refusalOf(plan, request)
+  const warnings = [planText(plan, client)]
+  // The preview is where the user learns of the choice.
+  if (refusal?.code === 'ORDER_NEEDED' && options.execute !== true) warnings.push(`${refusal.message}\n`)
+  else if (refusal !== null) {
+    context.streams.writeError(warnings[0]!)
+    throw refusal
   }
   const detail = `partitions: ${length} -> ${total}; keys will map to other partitions`
-  return [{ action: 'alter', kind: 'topic', name, detail, execute: () => retryChange(client, attempt, { signal }) }]
+  // The earlier changes may have waited for a long time, so the plan is made again.
+  const execute = async () => await grow(context, access, { plan: await planGrowth(access, request), request })
+  return [{ action: 'alter', kind: 'topic', name, detail, warnings, execute }]
 }
 
 async function settingChanges(

@@ -5,13 +5,11 @@ import { listUserCredentials, type UserCredential } from '@ottla/client/admin'
 import { PASSWORD_BYTES_MAX, unusableName } from '@ottla/insight/access'
 import { errorsOf, removeCredentials, setPassword } from '@ottla/insight/changes'
 import { UsageError } from '../arguments/arguments.ts'
-import type { CommandContext } from '../context.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import type { Change, Planning } from './change.ts'
 import type { DeclaredUser } from './declaration.ts'
 
 export interface UserPlanning extends Planning {
-  readonly context: CommandContext
   /** The declaration's file. Paths of password files are relative to it. */
   readonly path: string
 }

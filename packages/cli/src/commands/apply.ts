@@ -12,11 +12,12 @@ import { parseKnown, UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output/output.ts'
+import type { OrderOptions } from './topic-growth.ts'
 
 /** About 60,000 rules. The YAML parser needs a hundred times the size of its input. */
 const DECLARATION_BYTES_MAX = 4 * 1024 * 1024
 
-export interface ApplyOptions extends BrokerOptions {
+export interface ApplyOptions extends BrokerOptions, OrderOptions {
   readonly execute?: boolean
   readonly prune?: readonly string[]
   readonly json?: boolean
@@ -28,7 +29,7 @@ export async function apply(context: CommandContext, path: string, options: Appl
   const prune = prunedKinds(options.prune ?? [], declaration)
   for (const warning of declaration.warnings) streams.writeError(warning)
   await using client = await context.openClient(options.bootstrap)
-  const changes = await plan(declaration, { client, signal, prune, context, path })
+  const changes = await plan(declaration, { client, signal, prune, context, options, path })
   const report = options.json === true ? streams.writeError.bind(streams) : (text: string) => print(context, text)
   if (options.json === true)
     await print(context, json(changes.map(({ action, kind, name, detail }) => ({ action, kind, name, detail }))))

@@ -1,8 +1,7 @@
-/** Implements `ottla client list`, and names a topic's clients for the preview of its deletion. */
-import { bytesText, errorMessageOf, listed } from '@ottla/base'
-import type { Client } from '@ottla/client'
-import { listClients } from '@ottla/insight/clients'
-import { ClusterMemory } from '@ottla/insight/cluster'
+/** Implements `ottla client list`, and names a topic's clients for the plan of a change. */
+import { bytesText, listed } from '@ottla/base'
+import { listClients, NOT_REPORTED } from '@ottla/insight/clients'
+import type { TopicDependents } from '@ottla/insight/groups'
 import type { ClientActivity, ClientList, ClientSummary } from '@ottla/insight/views'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
@@ -14,7 +13,6 @@ export interface ListOptions extends BrokerOptions {
   readonly json?: boolean
 }
 
-const NOT_REPORTED = 'This cluster does not report its clients. That needs the brokers of Ottla 1.1 or later'
 /** A connected client counts as active for this long, because an idle consumer is noted only every few seconds. */
 const NOW_MS = 30_000
 /** A cell lists this many topics or groups. */
@@ -42,19 +40,10 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   )
 }
 
-/** Says who has recently written or read the topic, or why that is unknown. Rejects only if the command is interrupted. */
-export async function clientsText({ signal, clock }: CommandContext, client: Client, topic: string): Promise<string> {
-  const unknown = (cause: string): string => linesOf([`Could not check who writes or reads "${topic}". ${cause}.`])
-  // Ask for the permission first, because a denied request would be in the audit trail.
-  if (!(await new ClusterMemory(clock).permissions.allowsOnCluster(client, 'describe')))
-    return unknown('That needs Describe on the cluster')
-  try {
-    const found = await listClients(client, { topic, signal })
-    return found.isReported ? previewOf(found, { topic, nowMs: client.ports.clock.wallMs() }) : unknown(NOT_REPORTED)
-  } catch (error) {
-    signal.throwIfAborted()
-    return unknown(errorMessageOf(error))
-  }
+/** Says who has recently written or read the topic, or why that is unknown. */
+export function clientsText(clients: TopicDependents['clients'], view: View): string {
+  if (!('unknown' in clients)) return previewOf(clients, view)
+  return linesOf([`Could not check who writes or reads "${view.topic}". ${clients.unknown}.`])
 }
 
 interface View {

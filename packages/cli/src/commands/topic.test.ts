@@ -90,7 +90,7 @@ test(
     assert.match(await ottla('topic create a b -p 2', { code: 5 }), /^Created topic b with 2 .*"a": it already exists/s)
     assert.match(await ottla('topic create a -p 3 --if-not-exists'), /^Topic a is unchanged, with 2 partitions/)
     await ottla('topic create a c/d --if-not-exists', { code: 1 })
-    await ottla('topic add-partitions a --total 2', { code: 1 })
+    await ottla('topic add-partitions a --total 1', { code: 1 })
     await ottla('topic add-partitions a --total 3')
     await ottla('topic alter a --set retention.ms=soon', { code: 1 })
     await ottla('topic alter a --unset retention.ms --set retention.bytes=7')

@@ -1,10 +1,9 @@
-/** Implements `ottla topic create`, `describe`, `alter`, `delete` and `add-partitions`. */
+/** Implements `ottla topic create`, `describe`, `alter` and `delete`. */
 
 import type { Client } from '@ottla/client'
 import {
   type ConfigChange,
   type CreatedTopic,
-  createPartitions,
   createTopics,
   deleteTopics,
   describeConfigs,
@@ -15,7 +14,8 @@ import {
   type TopicDescription,
 } from '@ottla/client/admin'
 import { checkDeletion, errorsOf, retryChange } from '@ottla/insight/changes'
-import { replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
+import { ClusterMemory, replicationFactorOf, withReassignments } from '@ottla/insight/cluster'
+import { dependentsOf } from '@ottla/insight/groups'
 import { offsetsWherePossible } from '@ottla/insight/offsets'
 import { parsePair, UsageError } from '../arguments/arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../arguments/config-changes.ts'
@@ -303,33 +303,16 @@ async function previewRemoval(
 ): Promise<void> {
   await describe(context, names, options)
   await using client = await context.openClient(options.bootstrap)
-  const { clientsText } = await import('./client.ts')
+  const { dependentsText } = await import('./topic-dependents.ts')
+  const { signal, clock } = context
+  const access = { client, memory: new ClusterMemory(clock) }
   for (const name of names) {
-    context.streams.writeError(await clientsText(context, client, name))
-    const { refusal, cautions } = await checkDeletion(client, name, { of: 'topic', signal: context.signal })
+    const dependents = await dependentsOf(access, name, { signal })
+    context.streams.writeError(dependentsText({ ...dependents, topic: name }, client.ports.clock.wallMs()))
+    const { refusal, cautions } = await checkDeletion(client, name, { of: 'topic', signal })
     for (const text of refusal === null ? cautions : [refusal.message]) context.streams.writeError(`${text}\n`)
   }
   await print(context, NOTHING_DELETED)
-}
-
-export async function addPartitions(
-  context: CommandContext,
-  name: string,
-  options: BrokerOptions & { total: number },
-): Promise<void> {
-  await using client = await context.openClient(options.bootstrap)
-  const { total } = options
-  const { signal } = context
-  await retryChange(
-    client,
-    async (mayBeDone) => {
-      const [outcome] = await createPartitions(client, [{ name, total }], { signal })
-      const isDone = mayBeDone && (await existing(client, [name], signal)).get(name)?.partitions.length === total
-      if (!isDone) throwFirst([outcome!.error])
-    },
-    { signal },
-  )
-  await print(context, `Topic ${name} now has ${total} partitions\n`)
 }
 
 async function detailsOf({ signal, streams }: CommandContext, client: Client, topic: TopicDescription) {

@@ -1,6 +1,6 @@
 /** Defines the `ottla apply` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
-import { brokerCommand, collect, type Runner } from './command-options.ts'
+import { addOrderOptions, brokerCommand, collect, type Runner } from './command-options.ts'
 
 const HELP = `
 The file is YAML or JSON (see docs/operate/apply.md):
@@ -12,13 +12,15 @@ The file is YAML or JSON (see docs/operate/apply.md):
     - { principal: User:shop, allow: write, topic: orders }`
 
 export function addApply(program: Command, run: Runner): void {
-  brokerCommand(program, 'apply <file>', 'make topics, users and ACLs match a file; shows the plan unless --execute')
+  const summary = 'make topics, users and ACLs match a file; shows the plan unless --execute'
+  const command = brokerCommand(program, 'apply <file>', summary)
     .option('--execute', 'make the changes')
     .option(
       '--prune <kind,...>',
       'also delete the topics, settings, users or acls that the file does not list',
       collect,
     )
+  addOrderOptions(command)
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action((file, options) =>

@@ -2,7 +2,7 @@
  * Defines the options that several commands share: the brokers to connect to, repeatable options, and bounded numbers.
  */
 import { type Command, Option } from 'commander'
-import { parseWhole, UsageError } from '../arguments/arguments.ts'
+import { parseDuration, parseWhole, UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
 
 /** Runs a command with either the real process context or a test context. */
@@ -74,6 +74,16 @@ export function addSetOption(command: Command, description: string): Command {
     .option('-s, --set <name=value>', `${description}; may be repeated`, collect)
     .option('-c, --config <name=value>', 'alias of --set')
     .on('option:config', (value) => command.setOptionValue('set', collect(value, command.getOptionValue('set'))))
+}
+
+/** Adds the choice that a topic with records and groups needs before it gets more partitions. */
+export function addOrderOptions(command: Command): Command {
+  const keep = 'before adding partitions, wait until the writers have stopped and the groups have caught up'
+  const ignore = "add partitions although a group may process a key's new records before its old ones"
+  return command
+    .addOption(new Option('--keep-order', keep).conflicts('ignoreOrder'))
+    .option('--ignore-order', ignore)
+    .option('--timeout <duration>', 'how long --keep-order waits for a topic (default: 1h)', parseDuration)
 }
 
 export function collect(value: string, previous: readonly string[] | undefined): string[] {

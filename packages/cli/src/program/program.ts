@@ -20,6 +20,7 @@ import { addClient } from './client.ts'
 import { addBroker, addCluster, addTop } from './cluster.ts'
 import {
   addBrokerOptions,
+  addOrderOptions,
   addSetOption,
   BROKER_ID_MAX,
   brokerCommand,
@@ -225,13 +226,16 @@ function addTopic(program: Command, run: Runner): void {
     .option('--if-exists', 'do not fail if the topic does not exist')
     .option('--dry-run', 'show what would be deleted, and delete nothing')
     .action((names, options) => run(async (context) => (await load()).remove(context, names, options)))
-  brokerCommand(
+  const growth = brokerCommand(
     topic,
     'add-partitions <name>',
-    'increase the number of partitions; new records with a key may go to another partition than before',
-  )
-    .requiredOption('-t, --total <count>', 'new number of partitions', wholeUpTo(PARTITIONS_MAX, 1))
-    .action((name, options) => run(async (context) => (await load()).addPartitions(context, name, options)))
+    'increase the number of partitions, unless that would break a reader (see docs/operate/scaling.md)',
+  ).requiredOption('-t, --total <count>', 'new number of partitions', wholeUpTo(PARTITIONS_MAX, 1))
+  addOrderOptions(growth)
+    .option('--dry-run', 'show who depends on the topic and what would happen, and change nothing')
+    .action((name, options) =>
+      run(async (context) => (await import('../commands/topic-growth.ts')).addPartitions(context, name, options)),
+    )
   const loadOffsets = () => import('../commands/topic-offsets.ts')
   brokerCommand(
     topic,

@@ -3,6 +3,7 @@ import { many } from './plural.ts'
 import { englishAccess } from './texts-access-en.ts'
 import { englishClients } from './texts-clients-en.ts'
 import { englishEvents } from './texts-events-en.ts'
+import { englishGrowth } from './texts-growth-en.ts'
 import { englishRecords } from './texts-records-en.ts'
 
 /**
@@ -205,8 +206,7 @@ export const english = {
   endOffset: 'End offset',
   offsetExplained: 'The position of a record in its partition',
   addPartitions: 'Add partitions',
-  addPartitionsExplained:
-    'Keys may map to different partitions afterwards, so per-key ordering is not guaranteed across this change. Partitions cannot be removed.',
+  growth: englishGrowth,
   partitionsTotal: 'Total partitions',
   noReaders: 'No group that you are authorized to see consumes this topic.',
   unconfirmedReader: (group: string) => `${group} (possibly: its coordinator does not respond)`,

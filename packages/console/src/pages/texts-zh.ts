@@ -6,6 +6,7 @@ import { chineseAccess } from './texts-access-zh.ts'
 import { chineseClients } from './texts-clients-zh.ts'
 import type { Texts } from './texts-en.ts'
 import { chineseEvents } from './texts-events-zh.ts'
+import { chineseGrowth } from './texts-growth-zh.ts'
 import { chineseRecords } from './texts-records-zh.ts'
 
 const ALL_RUNNING =
@@ -81,6 +82,10 @@ export const chinese: Texts = {
     GROUP_ID_NOT_FOUND: '没有这个消费组。',
     NON_EMPTY_GROUP: '消费组还有成员。请先停止它们。',
     PLAN_IS_OLD: '生成此计划后，消费组又提交了位移，或主题已被重建。请查看新的计划。',
+    ORDER_NEEDED: '已有消费组开始读取此主题。请选择是否保持顺序。',
+    ORDER_TIMED_OUT: '没有增加分区：仍有消息写入，或有消费组尚未读完。请停止写入方后重试。',
+    ORDER_NOT_KEPT:
+      '分区已增加，但期间可能有消息写入，顺序可能已被打乱。请停止所有写入方，等各消费组没有积压后再重启它们。',
     REQUEST_TIMED_OUT: 'Broker 没有及时响应。请重试。',
     DUPLICATE_RESOURCE: '它已存在。请在列表中修改它。',
     RESOURCE_NOT_FOUND: '它已不存在，可能刚被其他人处理。',
@@ -320,7 +325,7 @@ export const chinese: Texts = {
   endOffset: '末尾位移',
   offsetExplained: '消息在分区中的编号',
   addPartitions: '增加分区',
-  addPartitionsExplained: '有键的消息可能会进入与之前不同的分区，因此前后顺序无法保证。分区不能减少。',
+  growth: chineseGrowth,
   partitionsTotal: '分区总数',
   noReaders: '您可以查看的消费组中，没有读取此主题的。',
   unconfirmedReader: (group) => `${group}（不确定：其协调者没有响应）`,

@@ -2,6 +2,7 @@
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { OldestRecord, Partition, Topic, TopicFigures, TopicGroup } from '../api.ts'
+import { AddPartitionsDialog } from './add-partitions.ts'
 import { fetchJson } from './api-client.ts'
 import { nowMs } from './browser.ts'
 import { ChangeButton, ChangeDialog } from './change-dialog.ts'
@@ -12,7 +13,7 @@ import { DeleteRecordsDialog } from './delete-records.ts'
 import { ottlaCommand } from './format.ts'
 import { atLeast } from './groups.ts'
 import { MissingGroupsNote } from './omissions.ts'
-import { Copy, Field, inputOf, Status, Tabs, Waiting } from './parts.ts'
+import { Copy, Status, Tabs, Waiting } from './parts.ts'
 import { Permitted, useDenial, useIsHidden, useRefusal } from './permissions.ts'
 import { RecordsTab } from './records.ts'
 import { SendRecordDialog } from './send-record.ts'
@@ -257,42 +258,6 @@ function storedColumns({ t, format }: Pick<ReturnType<typeof useConsole>, 't' | 
       order: ({ stored }) => stored?.waitingBytes ?? 0,
     },
   ]
-}
-
-function AddPartitionsDialog({
-  topic,
-  onClose,
-  onDone,
-}: {
-  topic: Topic
-  onClose: () => void
-  onDone: () => void
-}): JSX.Element {
-  const { t } = useConsole()
-  const [text, setText] = useState(String(topic.partitions + 1))
-  const total = Number(text)
-  const missing =
-    Number.isInteger(total) && total > topic.partitions ? null : t.missing.morePartitions(topic.partitions)
-  const run = async (): Promise<string> => {
-    await fetchJson(apiPath('topics', topic.name, 'partitions'), { method: 'POST', body: { total } })
-    onDone()
-    return t.done
-  }
-  const command = ottlaCommand('topic add-partitions', topic.name, ['--total', String(total)])
-  return h(
-    ChangeDialog,
-    { title: t.addPartitions, action: t.addPartitions, command, missing, run, onClose },
-    h('p', null, t.addPartitionsExplained),
-    h(
-      Field,
-      { label: t.partitionsTotal },
-      h('input', {
-        inputMode: 'numeric',
-        value: text,
-        onInput: (event: Event) => setText(inputOf(event)),
-      }),
-    ),
-  )
 }
 
 function groupsPath(topic: string): string {

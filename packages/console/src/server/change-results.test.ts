@@ -45,6 +45,34 @@ async function open(t: TestContext) {
   return { client, console, send, faults: new Intercepts(t) }
 }
 
+test('a topic with a group grows only with a choice of the order, and its plan names the backlog', async (t) => {
+  const { client, console, send } = await open(t)
+  await alterGroupOffsets(client, 'g', { offsets: offsetsOf('a0=1 a1=0') })
+  assert.deepEqual(await console.get('/topics/a/partitions/plan?total=3'), {
+    topic: 'a',
+    partitions: 2,
+    verdict: 'choose',
+    groups: [{ name: 'g', isRunning: false, kind: 'consumer', keepsState: false }],
+    unchecked: [],
+    backlogs: [{ group: 'g', lag: 1, uncommitted: [], mayBeMarkers: false }],
+    recipe: [],
+  })
+  for (const [topic, body, outcome, count] of [
+    ['a', { total: 3 }, /^409 ORDER_NEEDED .*"order": "keep".*"order": "ignore"/s, 2],
+    ['a', { total: 3, order: 'yes' }, /^400 - "order" must be/, 2],
+    ['a', { order: 'ignore' }, /^400 - "total" is missing/, 2],
+    ['a', { total: 2 }, /^204/, 2],
+    ['a', { total: 3, order: 'ignore' }, /^204/, 3],
+    ['b', { total: 3 }, /^204/, 3],
+    ['b', { total: 4, order: 'keep' }, /^204/, 4],
+  ] as const) {
+    assert.match(await send(`POST /topics/${topic}/partitions`, body), outcome)
+    assert.equal((await console.get<Topic>(`/topics/${topic}`)).partitions, count)
+  }
+  await createAcls(client, ['* allow all group g', '* deny describe group g'].map(aclOf))
+  assert.match(await send('POST /topics/a/partitions', { total: 4, order: 'keep' }), /^403 GROWTH_DENIED /)
+})
+
 test('the preview of a deletion fails for a compacted topic, as the deletion does', async (t) => {
   const { client, send } = await open(t)
   await createTopics(client, [{ name: 'c', partitions: 1, configs: { 'cleanup.policy': 'compact' } }])

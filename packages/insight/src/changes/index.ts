@@ -7,6 +7,15 @@ export { type ChangeResult, errorsOf, StalePlanError } from './change-result.ts'
 export { credentialsOf, removeCredentials, setPassword } from './credential-changes.ts'
 export { checkDeletion } from './deletion-check.ts'
 export {
+  executeGrowth,
+  type Growth,
+  GrowthError,
+  needsGrowth,
+  refusalOf,
+  uncheckedText,
+} from './growth.ts'
+export { type PlannedGrowth, planGrowth } from './growth-plan.ts'
+export {
   executeOffsetReset,
   type OffsetReset,
   type PlannedOffset,

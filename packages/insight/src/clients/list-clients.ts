@@ -9,6 +9,8 @@ import { type DatedEntry, mergeClients } from './merge-clients.ts'
 /** Several times a broker's whole table. Only a flood of new clients gives more pages, and it is reported as evictions. */
 const PAGES_MAX = 200
 
+export const NOT_REPORTED = 'This cluster does not report its clients. That needs the brokers of Ottla 1.1 or later'
+
 export interface ClientQuery {
   /** Lists only the clients of this topic. */
   readonly topic?: string | undefined

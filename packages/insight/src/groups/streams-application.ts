@@ -9,24 +9,16 @@ import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import type { Subtopology } from '../views.ts'
 import { GROUP_MS_MAX } from './group-lag.ts'
 
-const PROTOCOL_NAME = 'ottla-streams-1'
+export const STREAMS_PROTOCOL = 'ottla-streams-1'
 
-type Shape = Pick<Subtopology, 'operators' | 'outputs'> & { readonly topics: readonly string[] }
+type Shape = Pick<Subtopology, 'operators' | 'outputs'> & {
+  readonly topics: readonly string[]
+  readonly hasState: boolean
+}
 
 /** Returns null unless the group is a running application whose members have a readable topology. */
 export async function describeApplication(client: Client, group: GroupDescription): Promise<Subtopology[] | null> {
-  if (group.assignor !== PROTOCOL_NAME) return null
-  const { groups } = await new Coordinator(client, group.groupId).request({
-    api: DescribeGroups,
-    request: { groups: [group.groupId] },
-    codes: (response) => response.groups.map(({ errorCode }) => errorCode),
-    timeoutMs: GROUP_MS_MAX,
-    retryForMs: GROUP_MS_MAX,
-  })
-  // During a rollout, only the instances of one topology have tasks.
-  const owner = group.members.find(({ assignment }) => assignment.length > 0)
-  const member = groups[0]?.members.find(({ memberId }) => memberId === owner?.memberId)
-  const shapes = member === undefined ? null : shapesOf(member.memberMetadata)
+  const shapes = group.assignor === STREAMS_PROTOCOL ? await topologyOf(client, group) : null
   if (shapes === null) return null
   const offsets = Map.groupBy(
     await listGroupOffsets(client, group.groupId, { timeoutMs: GROUP_MS_MAX }),
@@ -42,6 +34,21 @@ export async function describeApplication(client: Client, group: GroupDescriptio
   })
 }
 
+/** Returns the sub-topologies of a running application, or null if its members' metadata cannot be read. */
+export async function topologyOf(client: Client, group: GroupDescription): Promise<Shape[] | null> {
+  const { groups } = await new Coordinator(client, group.groupId).request({
+    api: DescribeGroups,
+    request: { groups: [group.groupId] },
+    codes: (response) => response.groups.map(({ errorCode }) => errorCode),
+    timeoutMs: GROUP_MS_MAX,
+    retryForMs: GROUP_MS_MAX,
+  })
+  // During a rollout, only the instances of one topology have tasks.
+  const owner = group.members.find(({ assignment }) => assignment.length > 0)
+  const member = groups[0]?.members.find(({ memberId }) => memberId === owner?.memberId)
+  return member === undefined ? null : shapesOf(member.memberMetadata)
+}
+
 /** Any client can join a group, so the metadata may be anything. */
 function shapesOf(metadata: Buffer): Shape[] | null {
   try {
@@ -51,6 +58,7 @@ function shapesOf(metadata: Buffer): Shape[] | null {
       topics: part.inputs.map(([topic]) => String(topic)),
       operators: (operators?.[index] ?? part.stores).map(String),
       outputs: part.outputs.map(String),
+      hasState: part.stores.length > 0,
     }))
   } catch {
     return null

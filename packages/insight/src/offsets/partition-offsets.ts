@@ -1,7 +1,7 @@
 /** Looks up partition offsets for tools that show partial results while a broker is unavailable. */
 import { inParallel } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/admin'
+import { type Isolation, listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 
 /**
@@ -20,7 +20,7 @@ export interface PartitionOffsets {
 export async function offsetsWherePossible(
   client: Client,
   queries: readonly OffsetQuery[],
-  options: { readonly signal?: AbortSignal },
+  options: { readonly signal?: AbortSignal; readonly isolation?: Isolation },
 ): Promise<PartitionOffsets> {
   const lookUp = (some: readonly OffsetQuery[]) => listOffsets(client, some, { timeoutMs: WAIT_MS_MAX, ...options })
   const leaderOf = ({ topic, partition }: OffsetQuery) => client.metadata.leader(topic, partition)?.leaderId

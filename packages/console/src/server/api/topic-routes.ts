@@ -2,7 +2,6 @@
 import {
   type ConfigEntry,
   type ConfigResource,
-  createPartitions,
   createTopics,
   deleteTopics,
   describeConfigs,
@@ -22,6 +21,7 @@ import {
 import { groupsOfTopic } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
 import type { Setting, SettingChanges, Topic, TopicDefaults, TopicSummary } from '../../api.ts'
+import { carryOutGrowth, previewGrowth } from '../growth.ts'
 import { carryOutDeletion, oldestRecordMs, previewDeletion } from '../old-records.ts'
 import { defaultsOf, previewLoss } from '../settings-loss.ts'
 import { requireBrokerSettings } from '../shared-changes.ts'
@@ -112,15 +112,20 @@ export const TOPIC_ROUTES: readonly Route[] = [
     },
   },
   {
+    method: 'GET',
+    path: '/topics/{name}/partitions/plan',
+    summary: 'Check whether a topic may get more partitions, and who depends on it. Changes nothing',
+    query: { total: 'The new partition count' },
+    gives: 'GrowthPlan',
+    handle: async ({ part, query }, context) =>
+      await previewGrowth(context, { topic: part('name'), total: wholeOf(query.get('total') ?? '', 'The total') }),
+  },
+  {
     method: 'POST',
     path: '/topics/{name}/partitions',
-    summary: 'Increase the partition count of a topic',
+    summary: 'Increase the partition count of a topic, if its plan allows that',
     takes: 'PartitionTotal',
-    handle: async ({ part, body }, { client }) => {
-      const total = wholeIn(objectOf(body), 'total')
-      if (total === undefined) throw new HttpError(400, '"total" is missing')
-      orThrow((await createPartitions(client, [{ name: part('name'), total }]))[0])
-    },
+    handle: async ({ part, body }, context) => await carryOutGrowth(context, part('name'), body),
   },
   {
     method: 'GET',
