@@ -30,7 +30,7 @@ export const VIEWS: readonly View[] = [
   { path: '/topics?internal=true', loaded: ROWS, dialogs: TITLE_BUTTONS },
   { path: `/topics/${TOPIC}`, loaded: ROWS, dialogs: TITLE_BUTTONS },
   { path: `/topics/${TOPIC}?record=0-0`, loaded: '.detail .tree' },
-  { path: `/topics/${TOPIC}?tab=partitions`, loaded: ROWS, dialogs: '.bar > button' },
+  { path: `/topics/${TOPIC}?tab=partitions`, loaded: ROWS, dialogs: '.bar > button', preview: 'pre' },
   { path: `/topics/${TOPIC}?tab=groups`, loaded: ROWS },
   { path: `/topics/${TOPIC}?tab=clients`, loaded: ROWS },
   { path: `/topics/${TOPIC}?tab=settings`, loaded: '.settings', dialogs: '.settings button >> nth=0' },

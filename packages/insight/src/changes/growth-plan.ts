@@ -14,6 +14,7 @@ import type { ChangeOptions } from './change-result.ts'
 
 /** The timeout of reading whether a range has records. */
 const READ_MS_MAX = 5_000
+const NAME_LENGTH_MAX = 249
 /** These settings name brokers or a link, so a copy of the topic must not have them. */
 const UNCOPIED_SETTINGS = /\.replication\.throttled\.replicas$|^mirror\./
 
@@ -166,11 +167,12 @@ function recipeOf({ topic, total, cleanupPolicy }: GrowthRequest, settings: read
   const values = new Map(own.map(({ name, value }) => [name, value]))
   if (cleanupPolicy !== undefined) values.set('cleanup.policy', cleanupPolicy)
   const sets = Array.from(values, ([name, value]) => ` --set ${quoted(`${name}=${value}`)}`).join('')
+  const copy = `${topic.slice(0, NAME_LENGTH_MAX - 3)}-v2`
   const command = (action: string, name: string, options: string): string =>
     name.startsWith('-') ? `ottla ${action} ${options} -- ${name}` : `ottla ${action} ${name} ${options}`
   return [
-    command('topic create', `${topic}-v2`, `--partitions ${total}${sets}`),
-    `${command('consume', topic, '--json')} | ${command('produce', `${topic}-v2`, '--json --repartition')}`,
+    command('topic create', copy, `--partitions ${total}${sets}`),
+    `${command('consume', topic, '--json')} | ${command('produce', copy, '--json --repartition')}`,
   ]
 }
 

@@ -510,6 +510,28 @@ test(
 )
 
 test(
+  'a record that arrives while an empty topic grows breaks the order only for a group that has one',
+  onTwoBrokers(async (cluster) => {
+    const { client, faults } = cluster
+    await cluster.fill('a')
+    await alterGroupOffsets(client, 'q', { offsets: offsetsOf('a0=0'), share: true })
+    for (const [total, order, expected] of [
+      [3, 'keep', /^3 at once/],
+      [4, 'keep', /^4 ORDER_NOT_KEPT/],
+      [5, 'ignore', /^5 at once/],
+    ] as const) {
+      await deleteRecords(
+        client,
+        [0, 1].map((partition) => ({ topic: 'a', partition, beforeOffset: total + 1 })),
+      )
+      faults.before(CreatePartitions, () => cluster.append('a', [1]))
+      assert.match(await grow(cluster, order, { total }), expected)
+      await cluster.commit('g', 'a0=0')
+    }
+  }),
+)
+
+test(
   'only the present count needs no growth, and a lower one is an error',
   prepared(caughtUp, async ({ client }) => {
     assert.deepEqual(await Promise.all([2, 3, 2].map((total) => needsGrowth(client, { topic: 'a', total }))), [
@@ -534,5 +556,10 @@ test(
       "ottla topic create --partitions 2 --set 'cleanup.policy=compact, delete' --set segment.ms=60000 -- -c-v2",
       'ottla consume --json -- -c | ottla produce --json --repartition -- -c-v2',
     ])
+    const topic = 'x'.repeat(249)
+    await createTopics(client, [{ name: topic }])
+    await producer.send(topic, { value: 'v' })
+    const { recipe } = await planGrowth({ client, memory: new ClusterMemory(time) }, { ...request, topic })
+    assert.match(recipe[0]!, /create x{246}-v2 /)
   }),
 )

@@ -104,7 +104,8 @@ export async function executeGrowth(access: GroupAccess, plan: PlannedGrowth, gr
     if (error !== null && !(await hasCount(client, growth))) throw error
   }
   await retryChange(client, attempt, {})
-  if (growth.order === 'keep' && last.verdict !== 'unread') await checkUnwritten(access, last, total)
+  if (growth.order === 'keep' && last.groups.some(({ kind }) => kind !== 'share'))
+    await checkUnwritten(access, last, total)
   return waits
 }
 

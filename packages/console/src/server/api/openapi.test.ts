@@ -136,7 +136,7 @@ test('the responses match the schemas of the OpenAPI document', async () => {
     const named = path.startsWith('/groups/') && !path.endsWith('/jobs') ? path.replace('{name}', 'billing') : path
     const own = path.includes('/downloads/') ? named.replace('{id}', DOWNLOAD) : named
     const place = own.replace(/\{\w+\}/g, (part) => examples[part] ?? part)
-    const { status, text } = await console.request(`/api/v1${place}?name=orders&name=billing&before=0`)
+    const { status, text } = await console.request(`/api/v1${place}?name=orders&name=billing&before=0&total=2`)
     assert.equal(status, 200, `${place}: ${text}`)
     const { content } = (
       paths[path]!['get']!['responses'] as Record<string, { content: Record<string, { schema: Schema }> }>
