@@ -297,7 +297,7 @@ tests:
           - exp_labels: { severity: page, instance: a, task: clock }
             exp_annotations:
               summary: a doubts its clock, which has jumped or disagrees with the other brokers
-              action: Correct a wrong clock within an hour. After a downtime, wait for that hour, or run "ottla broker trust-clock". See "Wrong clocks" in docs/operate/storage.md.
+              action: Correct a wrong clock. After a downtime, this alert ends within an hour. See "Wrong clocks" in docs/operate/storage.md.
               runbook: docs/operate/storage.md#wrong-clocks
       - eval_time: 10m
         alertname: OttlaBackgroundTaskFailing

@@ -135,7 +135,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} doubts its clock, which has jumped or disagrees with the other brokers"
-          action: Correct a wrong clock within an hour. After a downtime, wait for that hour, or run "ottla broker trust-clock". See "Wrong clocks" in docs/operate/storage.md.
+          action: Correct a wrong clock. After a downtime, this alert ends within an hour. See "Wrong clocks" in docs/operate/storage.md.
           runbook: docs/operate/storage.md#wrong-clocks
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0 unless on (job) (ottla_disk_sync_seconds{state=~"slow|failed|hung"} unless on (job) ottla_problem{kind="under-replicated"})
@@ -335,7 +335,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-connection|peer-disk|process-stall|settings-differ|strays|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-connection|peer-disk|process-stall|settings-differ|strays|retention-behind|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -350,6 +350,14 @@ groups:
           summary: "{{ $labels.instance }} has partition directories that no replica uses, and that it will not remove by itself"
           action: List them with "ottla broker strays", and remove those that you do not need.
           runbook: docs/reference/problems.md#strays-remain
+      - alert: OttlaRetentionBehind
+        expr: ottla_background_task_failures{task="retention-behind"} > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} keeps records that have expired by its clock, because a downtime does not count"
+          action: They expire later by themselves. To delete them now, check the clocks, and run "ottla broker trust-clock".
+          runbook: docs/operate/storage.md#wrong-clocks
       - alert: OttlaClientTooOld
         expr: max by (job) (ottla_background_task_failures{task="outdated-client"}) > 0
         for: 1m

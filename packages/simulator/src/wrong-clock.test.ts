@@ -8,6 +8,7 @@ import {
   listGroupOffsets,
   listTaskFailures,
   listTransactions,
+  trustClock,
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readRecords } from '@ottla/protocol/records'
@@ -38,7 +39,13 @@ test('a follower that is eight days ahead for ten seconds deletes nothing, and r
   const tasks = async () => (await cluster.time.until(listTaskFailures(w.client))).map(({ task }) => task)
   cluster.jumpClock(3, 8 * DAY_MS)
   await cluster.time.run(10_000)
-  assert.deepEqual([w.starts(), await tasks()], [[0, 0, 0], ['clock']])
+  assert.deepEqual(
+    [w.starts(), await tasks()],
+    [
+      [0, 0, 0],
+      ['clock', 'retention-behind'],
+    ],
+  )
   cluster.jumpClock(3, -8 * DAY_MS)
   await cluster.time.run(2_000)
   assert.deepEqual([await tasks(), w.clockLines(1), w.clockLines(3)], [[], [], ['clock.doubted', 'clock.trusted']])
@@ -51,7 +58,7 @@ test('a broker that restarts with a wrong clock deletes nothing for as long as t
     await using w = await filled({ replicas: [1, 2, 3], configs: UNTIERED })
     const { cluster } = w
     await cluster.stopBroker(3)
-    if (!hasStoredTime) cluster.loseFiles(3, [`${DATA_DIRECTORY}/.ottla_clock`])
+    if (!hasStoredTime) cluster.loseFiles(3, [`${DATA_DIRECTORY}/.ottla_clock`, `${DATA_DIRECTORY}/.ottla_uptime`])
     cluster.jumpClock(3, 8 * DAY_MS)
     await cluster.startBroker(3)
     await cluster.time.run(3_000)
@@ -80,7 +87,7 @@ test('clocks that jump together do not confirm each other, and deletion by size 
   assert.deepEqual(w.starts(), [1, 1, 1])
 })
 
-test('a sole broker keeps everything for an hour after a jump, also across a restart, and then lets it expire', async () => {
+test('a sole broker keeps everything after a jump, also across a restart, until it has run for as long as the limits', async () => {
   const settings = {
     'log.cleaner.backoff.ms': '500',
     'offsets.retention.check.interval.ms': '1000',
@@ -128,7 +135,10 @@ test('a sole broker keeps everything for an hour after a jump, also across a res
   await cluster.stopBroker(1)
   await cluster.startBroker(1)
   assert.deepEqual(await kept(), all(true))
-  time.stall(HOUR_MS)
+  time.stall(2 * HOUR_MS)
+  await time.run(5_000)
+  assert.deepEqual(await kept(), all(true))
+  time.stall(7 * DAY_MS)
   await time.run(5_000)
   assert.deepEqual(await kept(), all(false))
   for (const producer of [plain, transactional]) await time.until(producer.close())
@@ -235,4 +245,120 @@ test('a wrong clock deletes the local copies of uploaded segments, and no record
   w.cluster.jumpClock(1, 8 * DAY_MS)
   await w.cluster.time.run(5_000)
   assert.deepEqual([w.held(1).log.logStartOffset, await w.read()], [RECORDS, numbers(RECORDS)])
+})
+
+type Fixture = Awaited<ReturnType<typeof filled>>
+
+async function runFor({ cluster: { time } }: Pick<Fixture, 'cluster'>, ms: number): Promise<void> {
+  time.stall(ms)
+  await time.run(15_000)
+}
+
+const tasksOf = async ({ cluster, client }: Fixture) =>
+  (await cluster.time.until(listTaskFailures(client))).map(({ task }) => task)
+
+test('a broker that is off every night expires its records after their retention in running time', async () => {
+  await using w = await filled({
+    brokers: 1,
+    replicas: [1],
+    configs: { ...UNTIERED, 'retention.ms': `${20 * HOUR_MS}` },
+  })
+  const { cluster } = w
+  const days = []
+  for (let day = 0; day < 3; day++) {
+    await runFor(w, 8 * HOUR_MS)
+    days.push([w.held(1).logStartOffset, await tasksOf(w)])
+    await cluster.stopBroker(1)
+    cluster.time.jumpWall(16 * HOUR_MS)
+    await cluster.startBroker(1)
+  }
+  assert.deepEqual(days, [
+    [0, []],
+    [0, ['retention-behind']],
+    [RECORDS, []],
+  ])
+})
+
+for (const replicas of [[1], [1, 2, 3]]) {
+  test(`on ${replicas.length} brokers, a retention of minutes continues right after a long stop`, async () => {
+    await using w = await filled({ brokers: replicas.length, replicas, configs: { 'retention.ms': '120000' } })
+    const { cluster } = w
+    for (const id of cluster.ids) await cluster.stopBroker(id)
+    cluster.time.jumpWall(10 * DAY_MS)
+    await cluster.time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
+    await runFor(w, 60_000)
+    assert.deepEqual(
+      w.starts(),
+      replicas.map(() => 0),
+    )
+    await runFor(w, 60_000)
+    assert.deepEqual(
+      w.starts(),
+      replicas.map(() => RECORDS),
+    )
+  })
+}
+
+for (const [tier, configs] of [
+  ['local', UNTIERED],
+  ['tiered', {}],
+] as const) {
+  test(`a downtime of all brokers expires no ${tier} record on one that starts late or is replaced, until trust-clock`, async () => {
+    await using w = await filled({ replicas: [3, 2, 1], configs })
+    const { cluster, client } = w
+    const { time } = cluster
+    for (const id of cluster.ids) await cluster.stopBroker(id)
+    time.jumpWall(10 * DAY_MS)
+    await time.until(Promise.all([1, 2].map((id) => cluster.launchBroker(id))))
+    await runFor(w, 2 * HOUR_MS)
+    await cluster.startBroker(3)
+    await runFor(w, 2 * HOUR_MS)
+    await cluster.stopBroker(2)
+    cluster.replaceDisk(2)
+    await cluster.startBroker(2)
+    await runFor(w, 2 * HOUR_MS)
+    assert.deepEqual([w.starts(), [...new Set(await tasksOf(w))]], [[0, 0, 0], ['retention-behind']])
+    await time.until(trustClock(client, { nodeId: 1 }))
+    await runFor(w, 0)
+    assert.deepEqual([w.starts(), await tasksOf(w)], [[RECORDS, RECORDS, RECORDS], []])
+  })
+}
+
+for (const wrongDays of [-30, 0]) {
+  test(`the copies of a replacement whose clock is off by ${wrongDays} days keep their age`, async () => {
+    await using w = await filled({ brokers: 2, replicas: [1, 2], configs: UNTIERED })
+    const { cluster } = w
+    await runFor(w, 3 * DAY_MS)
+    await cluster.stopBroker(2)
+    cluster.replaceDisk(2)
+    cluster.jumpClock(2, wrongDays * DAY_MS)
+    await cluster.startBroker(2)
+    await cluster.time.untilTrue(() => w.state().isr.length === 2)
+    cluster.jumpClock(2, -wrongDays * DAY_MS)
+    await runFor(w, 0)
+    await cluster.stopBroker(1)
+    await runFor(w, 4 * DAY_MS - HOUR_MS)
+    assert.equal(w.held(2).logStartOffset, 0)
+    await runFor(w, HOUR_MS)
+    assert.equal(w.held(2).logStartOffset, RECORDS)
+  })
+}
+
+test('the first broker of a cluster expires a backfill by its timestamps, and a new broker whose peers are down its own records', async () => {
+  const configs = { ...UNTIERED, 'retention.time.basis': 'timestamp', 'retention.ms': `${DAY_MS}` }
+  await using w = await tieredFixture({ checksClocks: true, brokers: 2, replicas: [1], configs })
+  const { cluster, client } = w
+  const { time } = cluster
+  const producer = new Producer(client)
+  await time.until(producer.send(TOPIC_PARTITION.topic, { value: 'old', timestampMs: time.wallMs() - 2 * DAY_MS }))
+  await time.run(5_000)
+  assert.equal(w.held(1).logStartOffset, 1)
+  for (const id of cluster.ids) await cluster.stopBroker(id)
+  cluster.replaceDisk(2)
+  await cluster.startBroker(2)
+  await time.until(createTopics(client, [{ name: 'new', assignments: [[2]], configs: { 'retention.ms': '1000' } }]))
+  await time.until(producer.send('new', { value: 'new' }))
+  await time.run(5_000)
+  assert.equal([...cluster.broker(2).partitions()].find(({ topicName }) => topicName === 'new')!.logStartOffset, 1)
+  await time.until(producer.close())
 })

@@ -80,3 +80,17 @@ test('a copy has the segments and ages of its leader, also after a crash, and ro
   assert.equal(hours(recovered.ageOf({ offset: 0, endOffset: 1 }).appendAgeMs), 6)
   assert.deepEqual(await agesOf(fixture, recovered), [...copied, [4, 10]])
 })
+
+test('a leader sends the age by its clock only if other brokers confirm that clock', async () => {
+  const fixture = new LogFixture()
+  const log = await fixture.finished(fixture.open())
+  fixture.append(log)
+  await fixture.finished(log.whenSynced())
+  const witnessed = [{ fromMs: 0, toMs: fixture.time.wallMs() + HOUR_MS }]
+  fixture.time.jumpWall(5 * HOUR_MS)
+  const ages = [false, true].map((isConfirmed) => {
+    Object.assign(fixture.time, { evidence: () => ({ witnessed, isConfirmed }) })
+    return hours(log.ageOf({ offset: 0, endOffset: 1 }).appendAgeMs)
+  })
+  assert.deepEqual(ages, [1, 5])
+})

@@ -340,7 +340,9 @@ export class Log {
    */
   ageOf({ offset, endOffset }: { readonly offset: number; readonly endOffset: number }): SegmentAge {
     const segment = this.#segments.holding(endOffset - 1)
-    const time = deletionTime(this.#clock)
+    const { nowMs, evidence } = deletionTime(this.#clock)
+    // The follower subtracts the time that was not witnessed, so it gets the age by the clock, unless that may be wrong.
+    const time = evidence?.isConfirmed ? { nowMs } : { nowMs, evidence }
     const ageOf = (timeMs: number): number => Math.max(0, Math.floor(deletionMsOf(timeMs, time) - timeMs))
     const appendAgeMs = segment.writtenBytes < segment.bytes ? 0 : ageOf(segment.lastChangeMs)
     return { appendAgeMs, creationAgeMs: ageOf(segment.createdMs), isFromStart: offset <= segment.baseOffset }

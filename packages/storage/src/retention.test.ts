@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { DeletionTime } from '@ottla/base/time'
 import {
   blockingFutureTimestamp,
   datedByClosing,
@@ -7,7 +8,6 @@ import {
   type RetainedLog,
   type RetainedSegment,
   type RetentionRules,
-  type RetentionTime,
 } from './retention.ts'
 
 const NOW_MS = 1_700_000_000_000
@@ -31,7 +31,7 @@ function logOf(rows: readonly (readonly [bytes: number, ageMs: number | null])[]
 function decision(
   log: RetainedLog,
   rules: Partial<RetentionRules> = {},
-  time: RetentionTime = { nowMs: NOW_MS },
+  time: DeletionTime = { nowMs: NOW_MS },
 ): string {
   const result = decideRetention(log, { ...RULES, ...rules }, time)
   if (result.kind === 'unknown time') return `unknown ${result.segment}`
@@ -235,22 +235,27 @@ test('segments without a future timestamp are not copied', () => {
 const HOUR_MS = 3_600_000
 
 // biome-ignore format: a table
-const DOUBTED: [rule: string, ageMs: number, unchangedMs: number | null, retentionMs: number, isDeleted: boolean][] = [
-  ['a segment that only the clock finds old is retained', 3 * HOUR_MS + 1000, 1000, 1000, false],
-  ['a segment that is old by the deletion time is deleted', 3 * HOUR_MS + 1001, 0, 1000, true],
-  ['an age of an hour needs no trust', HOUR_MS, 0, 1000, true],
-  ['a greater age does', HOUR_MS + 1, null, 1000, false],
-  ['a segment ages by running time', 2 * HOUR_MS, 1001, 1000, true],
-  ['so it does for a long retention', 3 * HOUR_MS, 3 * HOUR_MS, 2 * HOUR_MS, true],
-  ['running time deletes nothing that the clock finds young', 1000, HOUR_MS, 1000, false],
+const UNWITNESSED: [rule: string, offMs: number, ageMs: number, retentionMs: number, outcome: string][] = [
+  ['a segment that only the clock finds old is retained', 3 * HOUR_MS, 3 * HOUR_MS + 2000, 2000, 'behind'],
+  ['witnessed time before and after it adds up', 3 * HOUR_MS, 3 * HOUR_MS + 2001, 2000, 'deleted'],
+  ['a short retention works for a new segment', 3 * HOUR_MS, 501, 500, 'deleted'],
+  ['retention is not behind for a segment that the clock finds young', 3 * HOUR_MS, 4 * HOUR_MS, 4 * HOUR_MS, 'kept'],
+  ['nor if it lasted at most an hour', HOUR_MS, HOUR_MS + 1000, 2000, 'kept'],
+  ['but if it lasted longer', HOUR_MS + 1, HOUR_MS + 1001, 2000, 'behind'],
 ]
 
-for (const [rule, ageMs, unchangedMs, retentionMs, isDeleted] of DOUBTED) {
-  test(`while three hours are in doubt, ${rule}`, () => {
-    const time = { nowMs: NOW_MS, deletionMs: NOW_MS - 3 * HOUR_MS, monotonicMs: 5 * HOUR_MS }
-    const log = logOf([[100, ageMs]])
-    const since = unchangedMs === null ? {} : { unchangedSinceMs: time.monotonicMs - unchangedMs }
-    const segments = [{ ...log.segments[0]!, ...since }]
-    assert.equal(decision({ ...log, segments }, { retentionMs }, time), isDeleted ? 'time 1, from 10' : 'from 0')
+for (const [rule, offMs, ageMs, retentionMs, outcome] of UNWITNESSED) {
+  test(`after a downtime, ${rule}`, () => {
+    const witnessed = [
+      { fromMs: 0, toMs: NOW_MS - 1000 - offMs },
+      { fromMs: NOW_MS - 1000, toMs: NOW_MS },
+    ]
+    const result = decideRetention(
+      logOf([[100, ageMs]]),
+      { ...RULES, retentionMs },
+      { nowMs: NOW_MS, evidence: { witnessed } },
+    )
+    assert.equal(result.kind, 'decided')
+    assert.deepEqual([result.deletions.length > 0, result.isBehind], [outcome === 'deleted', outcome === 'behind'])
   })
 }

@@ -8,28 +8,20 @@
  * 1. start offset, for every cleanup policy: the segment ends at or below the log start offset, so no reader needs it.
  * 2. size, if the policy contains delete: the log is still at least `retention.bytes` in size without the segment.
  * 3. time, if the policy contains delete: the segment's last append, which is its file's modification time, is older
- *    than `retention.ms`. With `retention.time.basis=timestamp`, its largest timestamp is used, if it has one. While
- *    the clock is in doubt, the segment must also be that old by the deletion time, or have been unchanged for that
- *    much running time.
+ *    than `retention.ms`. With `retention.time.basis=timestamp`, its largest timestamp is used, if it has one. Only
+ *    time that a running broker has witnessed counts (`deletionMsOf`).
  *
  * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk the
  * active segment is retained.
  */
 import { assert } from '@ottla/base'
-import { type DeletionTime, deletionMsOf } from '@ottla/base/time'
+import { CLOCK_ERROR_MS_MAX, type DeletionTime, deletionMsOf } from '@ottla/base/time'
 
 export interface RetainedSegment {
   readonly baseOffset: number
   readonly bytes: number
   /** The largest timestamp or the file's modification time, as rule 3 says; null if the value has not been read yet. */
   readonly retentionTimeMs: number | null
-  /** A monotonic time since which no record was added to the segment. Default: unknown. */
-  readonly unchangedSinceMs?: number
-}
-
-export interface RetentionTime extends DeletionTime {
-  /** Default: unknown. */
-  readonly monotonicMs?: number
 }
 
 /** A segment of a local log. */
@@ -79,18 +71,20 @@ export type RetentionDecision =
       readonly deletions: readonly Deletion[]
       /** Whether the active segment is deleted as well. */
       readonly rolls: boolean
+      /** Whether a segment that has expired by the clock is retained, and its age is over an hour less. */
+      readonly isBehind: boolean
     }
   /** The decision requires this segment's retention time, which has not been read yet. */
   | { readonly kind: 'unknown time'; readonly segment: number }
 
-export function decideRetention(log: RetainedLog, rules: RetentionRules, time: RetentionTime): RetentionDecision {
+export function decideRetention(log: RetainedLog, rules: RetentionRules, time: DeletionTime): RetentionDecision {
   assert(log.segments.length > 0, 'A log must have an active segment')
   const belowStart = startOffsetBreach(log)
-  if (!rules.deletes) return decided(log, [belowStart])
+  if (!rules.deletes) return decided(log, [belowStart], false)
   const oversize = sizeBreach(log, rules, belowStart.to)
   const expired = timeBreach(log, oversize.to, { ...time, retentionMs: rules.retentionMs })
   if (expired.unknown) return { kind: 'unknown time', segment: expired.to }
-  return decided(log, [belowStart, oversize, expired])
+  return decided(log, [belowStart, oversize, expired], expired.isBehind)
 }
 
 /**
@@ -146,19 +140,23 @@ function sizeBreach(log: RetainedLog, { retentionBytes }: RetentionRules, from: 
 function timeBreach(
   log: RetainedLog,
   from: number,
-  { retentionMs, monotonicMs = -Infinity, ...time }: RetentionTime & Pick<RetentionRules, 'retentionMs'>,
-): Breach & { readonly unknown: boolean } {
+  { retentionMs, ...time }: DeletionTime & Pick<RetentionRules, 'retentionMs'>,
+): Breach & { readonly unknown: boolean; readonly isBehind: boolean } {
   let to = from
   let unknown = false
+  let isBehind = false
   while (retentionMs >= 0 && isDeletable(log, to)) {
-    const { retentionTimeMs: timeMs, unchangedSinceMs = Infinity } = log.segments[to]!
+    const timeMs = log.segments[to]!.retentionTimeMs
     unknown = timeMs === null
     if (timeMs === null) break
-    const nowMs = monotonicMs - unchangedSinceMs > retentionMs ? time.nowMs : deletionMsOf(timeMs, time)
-    if (timeMs >= nowMs - retentionMs) break
+    const deletionMs = deletionMsOf(timeMs, time)
+    if (timeMs >= deletionMs - retentionMs) {
+      isBehind = timeMs < time.nowMs - retentionMs && time.nowMs - deletionMs > CLOCK_ERROR_MS_MAX
+      break
+    }
     to++
   }
-  return { reason: 'time', from, to, unknown }
+  return { reason: 'time', from, to, unknown, isBehind }
 }
 
 /**
@@ -175,10 +173,10 @@ function endOffsetOf({ segments, logEndOffset }: RetainedLog, index: number): nu
   return segments[index + 1]?.baseOffset ?? logEndOffset
 }
 
-function decided(log: RetainedLog, found: readonly Breach[]): RetentionDecision {
+function decided(log: RetainedLog, found: readonly Breach[], isBehind: boolean): RetentionDecision {
   const breaches = found.filter(({ from, to }) => to > from)
   const deletions = breaches.map(({ reason, to }) => ({ reason, endOffset: endOffsetOf(log, to - 1) }))
   const isCommitted = deletions.every(({ endOffset }) => endOffset <= log.highWatermark)
   assert(isCommitted, 'The log start offset must not exceed the high watermark')
-  return { kind: 'decided', deletions, rolls: breaches.at(-1)?.to === log.segments.length }
+  return { kind: 'decided', deletions, rolls: breaches.at(-1)?.to === log.segments.length, isBehind }
 }

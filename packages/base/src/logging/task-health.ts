@@ -50,6 +50,7 @@ const SHOWN_MS = {
   'peer-disk': MINUTE_MS,
   'process-stall': UNTIL_RECOVERY,
   replication: MINUTE_MS,
+  'retention-behind': UNTIL_RECOVERY,
   'settings-differ': UNTIL_RECOVERY,
   'share-groups': 15 * MINUTE_MS,
   strays: UNTIL_RECOVERY,

@@ -12,8 +12,8 @@ export interface Clock {
    * stand for time that has passed. Default: false.
    */
   readonly mayBeWrong?: boolean
-  /** Only a clock that is checked has this method. Call the function `deletionMs` instead. */
-  deletionMs?(): number
+  /** Only a clock that is checked has this method. Call the function `deletionTime` instead. */
+  evidence?(): AgeEvidence
   /**
    * Whether `wallMs` is later than the machine's clock, which is behind. The file system then dates files too
    * early.
@@ -23,12 +23,20 @@ export interface Clock {
   readonly lastRunMs?: number
 }
 
-/**
- * Returns the time by which to decide whether something is old enough to delete. It is the wall-clock time, or an
- * earlier time while that is in doubt. Never store it as a timestamp.
- */
-export function deletionMs(clock: Clock): number {
-  return clock.deletionMs?.() ?? clock.wallMs()
+/** A period of wall-clock time. */
+export interface Span {
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+/** What a broker knows about the time that has really passed. */
+export interface AgeEvidence {
+  /** The periods in which a broker was running, in order and disjoint. */
+  readonly witnessed: readonly Span[]
+  /** The earlier of two times that contradict each other. Default: the wall-clock time. */
+  readonly deletionMs?: number
+  /** Whether other brokers agree with the wall-clock time. */
+  readonly isConfirmed?: boolean
 }
 
 /** The length of a day in Unix time, which has no leap seconds. */
@@ -40,25 +48,38 @@ export const DAY_MS = 86_400_000
  */
 export const CLOCK_ERROR_MS_MAX = 3_600_000
 
+/** A step of a clock, a difference between two, or a downtime of at most this length is ignored. */
+export const CLOCK_STEP_MS_MAX = 60_000
+
 /** The times by which age is measured. */
 export interface DeletionTime {
   readonly nowMs: number
-  /** The result of `deletionMs`. Default: `nowMs`. */
-  readonly deletionMs?: number | undefined
+  /** Without it, the clock is trusted. */
+  readonly evidence?: AgeEvidence | undefined
 }
 
-export function deletionTime(clock: Clock): { readonly nowMs: number; readonly deletionMs: number } {
-  const nowMs = clock.wallMs()
-  return { nowMs, deletionMs: Math.min(nowMs, deletionMs(clock)) }
+export function deletionTime(clock: Clock): DeletionTime {
+  return { nowMs: clock.wallMs(), evidence: clock.evidence?.() }
 }
 
 /**
- * Returns the time at which to measure the age of a timestamp. An age within the tolerated error needs no trust in the
- * clock: if the clock is further ahead, a timestamp that recent was taken from the same clock. Short limits therefore
- * keep working during a doubt.
+ * Returns the time at which to measure the age of a timestamp: `nowMs`, less the time since the timestamp that no
+ * running broker has witnessed. While two clocks contradict each other, the earlier one limits the result, unless the
+ * timestamp is from a period that was witnessed by the later one. Never store the result as a timestamp.
  */
-export function deletionMsOf(timestampMs: number, { nowMs, deletionMs = nowMs }: DeletionTime): number {
-  return nowMs - timestampMs <= CLOCK_ERROR_MS_MAX ? nowMs : deletionMs
+export function deletionMsOf(timestampMs: number, { nowMs, evidence }: DeletionTime): number {
+  if (evidence === undefined) return nowMs
+  const { witnessed, deletionMs = nowMs } = evidence
+  let ageMs = 0
+  let sinceMs = Number.POSITIVE_INFINITY
+  for (let at = witnessed.length - 1; at >= 0 && witnessed[at]!.toMs > timestampMs; at--) {
+    sinceMs = Math.max(witnessed[at]!.fromMs, timestampMs)
+    ageMs += witnessed[at]!.toMs - sinceMs
+  }
+  // A period begins only when the broker notices the jump, which takes some seconds.
+  const isWitnessed = sinceMs - timestampMs < CLOCK_STEP_MS_MAX
+  const isOfLaterClock = isWitnessed && timestampMs > deletionMs + CLOCK_STEP_MS_MAX
+  return Math.min(nowMs, timestampMs + ageMs, isOfLaterClock ? nowMs : deletionMs)
 }
 
 /** The global timers are a browser's under jsdom, which has no `setImmediate` and no `unref`. */

@@ -1,14 +1,16 @@
 /** The Clock and Timers interfaces, retries, timeouts, and the scheduler of the event loop. */
 export { ActiveTime } from './active-time.ts'
 export {
+  type AgeEvidence,
   CLOCK_ERROR_MS_MAX,
+  CLOCK_STEP_MS_MAX,
   type Clock,
   DAY_MS,
   type DeletionTime,
-  deletionMs,
   deletionMsOf,
   deletionTime,
   processCpuMs,
+  type Span,
   systemClock,
 } from './clock.ts'
 export { type Duration, msOfDuration } from './duration.ts'

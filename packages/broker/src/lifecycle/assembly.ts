@@ -196,6 +196,8 @@ export async function assemble(
     image: () => image(),
     lines: () => handling.lines,
   })
+  // The clock stores its times last, so that a hung disk does not delay the handover of the partitions.
+  lifetime.parts.use(checked?.clock)
   const { clock, timers, logger } = ports
   const incarnation = randomUuid(ports.random)
   const current = new CurrentImage({ ...ports, config: storage.config, incarnation })
@@ -262,6 +264,7 @@ export async function assemble(
         alterPartitions: (request) => forwarding.client.alterPartitions(request),
         reportFailedLogs: (failed) => forwarding.client.reportFailedLogs(failed),
       },
+      compareClocks: checked?.clock.compareWith.bind(checked.clock),
       onRefused: (id) => void revocation.connectionRefused(id),
       onUnresponsive: (id) => unresponsiveLeaders.report(id),
       onResponsive: (id) => unresponsiveLeaders.withdraw(id),
@@ -363,7 +366,7 @@ function withCheckedClock(
       const response = await lines()
         .send(id, DescribeClock, {})
         .catch(() => null)
-      return response?.errorCode === 0 ? response.timeMs : null
+      return response?.errorCode === 0 ? response : null
     },
   })
   const clock = new DeletionClock({
@@ -667,7 +670,7 @@ function makeHandling(
     checkedClock: checked && {
       report: () => {
         checked.exchange.reached()
-        return checked.clock.ownMs()
+        return checked.clock.report()
       },
       trust: () => checked.clock.trust(),
     },

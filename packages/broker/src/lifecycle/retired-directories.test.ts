@@ -6,6 +6,7 @@ import { removeRetiredDirectories } from './retired-directories.ts'
 const PATH = '/data/broker.1001'
 const OWN = [
   ...['.lock', '.kafka_cleanshutdown', '.ottla_boot', '.ottla_clock', '.ottla_generation', '.ottla_logs'],
+  '.ottla_uptime',
   ...['.ottla_metadata_0', '.ottla_metadata_1', 'meta.properties', 'recovery-point-offset-checkpoint'],
 ]
 

@@ -109,6 +109,7 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   }
   const parts = await assemble(storage, { ports, lifetime, services: options.services })
   checkGrantsNothing(parts.image(), storage.config)
+  if (parts.image().topicsByName.size === 0) parts.checked?.clock.foundEmptyCluster()
   if (storage.copy !== null) storage.copy.onStalled = () => parts.controller.resign()
   if (users.length > 0)
     await lifetime.step(addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher }))
@@ -142,7 +143,7 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
   lifetime.parts.use(parts.links)
   lifetime.parts.use(parts.transactions.hanging).start()
   retire?.(parts, registration, options.retirement!)
-  if (parts.checked !== null) void lifetime.parts.use(parts.checked.clock).start()
+  void parts.checked?.clock.start()
   if (storage.copy !== null) void parts.producerIds.prefetch()
   return serving
 }

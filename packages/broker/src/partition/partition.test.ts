@@ -486,11 +486,8 @@ for (const [topicName, usableBytes, outcome] of [
 ] as const) {
   test(`with a disk reserve of 1600 bytes and ${usableBytes} free, a batch for ${topicName} is ${outcome}`, async () => {
     const disk: { totalBytes: number; usableBytes: number } = { totalBytes: 100_000, usableBytes }
-    const { time, logger } = new LogFixture()
-    const reserve = new DiskReserve(
-      { path: '/data', space: () => disk },
-      { configuredBytes: () => 1600, clock: time, logger },
-    )
+    const { logger } = new LogFixture()
+    const reserve = new DiskReserve({ path: '/data', space: () => disk }, { configuredBytes: () => 1600, logger })
     const one = await PartitionFixture.open({ topicName, reserve })
     const first = { producerId: 7, producerEpoch: 0, baseSequence: 0 }
     assert.deepEqual(

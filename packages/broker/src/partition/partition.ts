@@ -124,6 +124,8 @@ export class Partition implements FollowedPartition {
    * DescribeLoad.
    */
   readonly traffic = { inBytes: 0, outBytes: 0, requests: 0 }
+  /** `RetentionDecision.isBehind` of the last check. For a tiered partition, only its leader decides. */
+  isRetentionBehind = false
   readonly #ports: PartitionPorts
   readonly #logger: Logger
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']

@@ -18,7 +18,7 @@ import {
   ObjectStoreError,
   type PutOptions,
 } from '@ottla/base/objects'
-import { DAY_MS, deletionMs, type Timer } from '@ottla/base/time'
+import { DAY_MS, type Timer } from '@ottla/base/time'
 import { type MetadataImage, STORE_RETRY_BACKOFF_MS, type Uuid, WatcherClosed } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
 import { type HedgedRequestsOptions, probeAtStartup, TimedStore } from '@ottla/storage/remote'
@@ -377,7 +377,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   }
 
   async #removeOldUploads(): Promise<void> {
-    const beganBeforeMs = deletionMs(this.#options.clock) - UPLOAD_MS_MAX
+    const { clock } = this.#options
+    // An upload that is aborted too early is retried, so the time need not be witnessed.
+    const beganBeforeMs = (clock.evidence?.().deletionMs ?? clock.wallMs()) - UPLOAD_MS_MAX
     const clusterId = this.#parts.clusterId()
     for (const prefix of [`${clusterId}/`, objectPrefix(clusterId)]) {
       await this.#store.removeUploads({ beganBeforeMs, prefix })

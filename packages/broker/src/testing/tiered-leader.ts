@@ -53,6 +53,7 @@ export async function leader(
     leaderEpoch,
     rules: RULES,
     isLeader: true,
+    isRetentionBehind: false,
     highWatermark: log.logEndOffset,
     lastStableOffset: log.logEndOffset,
     recovery,

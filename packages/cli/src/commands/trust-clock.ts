@@ -1,6 +1,6 @@
 /**
- * Implements `ottla broker trust-clock`, which ends the brokers' wait after a downtime, a suspension or a step of their
- * clocks.
+ * Implements `ottla broker trust-clock`, after which a downtime, a suspension or a step of the brokers' clocks counts
+ * as age.
  */
 
 import { forEachAtOnce } from '@ottla/base'
@@ -19,7 +19,7 @@ export async function trustClocks(context: CommandContext, { bootstrap }: Broker
       return await trustClock(client, { nodeId, signal })
     } catch (error) {
       if (error instanceof UnsupportedVersionError)
-        throw new CommandError(`Broker ${nodeId} does not support this command. Its wait ends after an hour`)
+        throw new CommandError(`Broker ${nodeId} does not support this command. Upgrade it`)
       // The original error would yield exit code 3, which indicates that the whole cluster is unreachable.
       throw error instanceof BrokersUnreachableError ? new CommandError(error.message) : error
     }

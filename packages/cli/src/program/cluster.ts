@@ -218,7 +218,7 @@ export function addBroker(program: Command, run: Runner): void {
   brokerCommand(
     broker,
     'trust-clock',
-    'confirm that the clocks of all brokers are right, so that they stop waiting after a jump',
+    'confirm that the clocks of all brokers are right, so that downtime counts for retention',
   )
     .addHelpText(
       'after',

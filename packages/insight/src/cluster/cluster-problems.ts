@@ -50,6 +50,7 @@ const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['outdated-client', 'warning'],
   ['process-stall', 'warning'],
   ['strays', 'warning'],
+  ['retention-behind', 'warning'],
 ])
 
 /** Returns the problems of the cluster, the most severe first. */

@@ -1,6 +1,6 @@
 /**
- * TrustClock (10013), an Ottla extension. Tells a broker that its machine's clock is right, which ends its wait after a
- * jump.
+ * TrustClock (10013), an Ottla extension. Tells a broker that its machine's clock is right, so that the time in which
+ * no broker was running counts as age.
  */
 import { api } from '../codec.ts'
 import { bool, int16, int32, int64 } from '../types.ts'

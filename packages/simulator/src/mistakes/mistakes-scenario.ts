@@ -224,7 +224,7 @@ async function setClockBehind(run: MistakeRun): Promise<string[]> {
 
 /**
  * The wall clock is set days ahead or behind, and later right, each time while the broker runs or while it is stopped.
- * A standalone broker follows its clock after an hour by design, so the mistake lasts that long only in a cluster.
+ * The scenario `wrong-clock` has a standalone broker whose clock is wrong for hours.
  */
 async function setClock(run: MistakeRun, direction: 1 | -1): Promise<void> {
   const { cluster, trial, id } = run

@@ -1,7 +1,7 @@
 /**
  * A healthy cluster with correct clocks is switched off or suspended for hours, under load. Nothing may be lost
- * (mistake-run.ts), retention must keep up with new records, and the command that the log names must end the wait of
- * older ones.
+ * (mistake-run.ts), retention must keep up with new records, and the time off must count only after the command
+ * that the log names.
  */
 import { createTopics, trustClock } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
@@ -21,7 +21,7 @@ const SHORT_LIVED = {
   'brief-tiered': { ...TIERED, 'retention.ms': '1000' },
   uploaded: { ...TIERED, 'local.retention.ms': '1000' },
 }
-/** The record in this topic expires during the time off. */
+/** The record in this topic expires during the time off, by the clock. */
 const OVERNIGHT = 'overnight'
 
 export const TIME_OFF_SCENARIO: Scenario = {
@@ -43,10 +43,18 @@ export const TIME_OFF_SCENARIO: Scenario = {
       await produce(run, { topics: Object.keys(SHORT_LIVED), ageMs: trial.has('backlog') ? BACKLOG_MS : 0 })
     }
     const late = await retained(run, Object.keys(SHORT_LIVED))
+    const isKept = (await retained(run, [OVERNIGHT], { waits: false })).length === cluster.ids.length
+    const early = isKept ? [] : [`deleted: ${OVERNIGHT} has expired in time that no broker has witnessed`]
     const isAdvised = run.lines.some(({ message }) => message.includes('run "ottla broker trust-clock"'))
     for (const nodeId of [...cluster.ids, ...cluster.ids]) await cluster.time.until(trustClock(client, { nodeId }))
     const waiting = await retained(run, [OVERNIGHT])
-    return [...late, ...waiting, ...(isAdvised ? [] : ['silent: the log names no command']), ...(await run.finish())]
+    return [
+      ...early,
+      ...late,
+      ...waiting,
+      ...(isAdvised ? [] : ['silent: the log names no command']),
+      ...(await run.finish()),
+    ]
   },
 }
 
@@ -73,7 +81,7 @@ async function produce(
 }
 
 /** Waits until no replica of these topics has a record left, and returns an anomaly for each that still does. */
-async function retained(run: MistakeRun, topics: readonly string[]): Promise<string[]> {
+export async function retained(run: MistakeRun, topics: readonly string[], { waits = true } = {}): Promise<string[]> {
   const { cluster } = run
   const anomalies = (): string[] =>
     cluster.ids.flatMap((id) =>
@@ -82,6 +90,6 @@ async function retained(run: MistakeRun, topics: readonly string[]): Promise<str
         .filter((one) => (one.topicName === 'uploaded' ? one.log : one).logStartOffset < one.logEndOffset)
         .map(({ topicName }) => `retained: broker ${id} still has expired records of ${topicName}`),
     )
-  await run.passUntil(() => anomalies().length === 0)
+  if (waits) await run.passUntil(() => anomalies().length === 0)
   return anomalies()
 }

@@ -14,7 +14,7 @@ import { HISTORY_BUGS } from './history-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { KAFKAJS_BUGS } from './kafkajs-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
-import { MISSING_SEGMENT_BUGS, MISTAKE_BUGS, TIME_OFF_BUGS } from './mistake-bugs.ts'
+import { MISSING_SEGMENT_BUGS, MISTAKE_BUGS, TIME_OFF_BUGS, WRONG_CLOCK_BUGS } from './mistake-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
 import { PRODUCER_BUGS } from './producer-bugs.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
@@ -1024,6 +1024,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LINK_BUGS,
   ...MISTAKE_BUGS,
   ...TIME_OFF_BUGS,
+  ...WRONG_CLOCK_BUGS,
   ...MISSING_SEGMENT_BUGS,
   ...PRODUCER_BUGS,
   ...QUEUE_BUGS,

@@ -5,7 +5,11 @@ const SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
 const OFFSETS = 'broker/src/coordinator/runtime/leader-offsets.ts'
 const SWEEP_MODEL = 'packages/broker/src/integration/diskless-sweep-model.test.ts'
 
-const NO_QUARANTINE: Edit = { file: SWEEP, from: 'deletionMs(clock) - modifiedMs >= quarantineMs', to: 'true' }
+const NO_QUARANTINE: Edit = {
+  file: SWEEP,
+  from: 'deletionMsOf(modifiedMs, time) - modifiedMs >= quarantineMs',
+  to: 'true',
+}
 
 export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {

@@ -2,6 +2,7 @@
 import type { Edit, PlantedBug } from './plant.ts'
 
 const CHECK_HISTORY = 'broker/src/lifecycle/check-history.ts'
+const DELETION_CLOCK = 'broker/src/cluster/clock/deletion-clock.ts'
 const DELETION_TIME = 'broker/src/cluster/clock/deletion-time.ts'
 const ON_HOLD = 'broker/src/lifecycle/on-hold.ts'
 
@@ -36,8 +37,8 @@ export const MISTAKE_BUGS: readonly PlantedBug[] = [
     to: 'true',
   }),
   bug('start-trusts-clock', 'A starting broker does not compare its clock with the stored time', {
-    file: 'broker/src/cluster/clock/deletion-clock.ts',
-    from: 'storedIn(options.disk, { path, nowMs }) ?? []',
+    file: DELETION_CLOCK,
+    from: 'readTimes(options.disk, path) ?? []',
     to: '[]',
   }),
   bug('clock-ignores-peers', 'A broker follows a clock that the other brokers contradict', {
@@ -46,7 +47,7 @@ export const MISTAKE_BUGS: readonly PlantedBug[] = [
     to: '[].toSorted(',
   }),
   bug('stamps-by-machine-clock', 'A broker whose clock is behind stamps records and offsets with it', {
-    file: 'broker/src/cluster/clock/deletion-clock.ts',
+    file: DELETION_CLOCK,
     from: 'this.#decide().stampMs : machineMs',
     to: '(this.#decide(), machineMs) : machineMs',
   }),
@@ -95,13 +96,13 @@ export const MISTAKE_BUGS: readonly PlantedBug[] = [
   }),
   bug('objects-age-by-wall-clock', 'Retention of tiered segments uses the unchecked clock', {
     file: 'broker/src/partition/remote/remote-retention.ts',
-    from: '...deletionTime(parts.clock)',
-    to: 'nowMs: parts.clock.wallMs()',
+    from: 'deletionTime(parts.clock)',
+    to: '{ nowMs: parts.clock.wallMs() }',
   }),
   bug('offsets-age-by-wall-clock', 'The expiry of group offsets uses the unchecked clock', {
     file: 'broker/src/coordinator/group/group-coordinator.ts',
-    from: 'deletionMs(parts.clock)',
-    to: 'parts.clock.wallMs()',
+    from: 'parts.clock.evidence?.()',
+    to: 'undefined',
   }),
   bug(
     'clone-names-the-original',
@@ -132,17 +133,35 @@ export const MISTAKE_BUGS: readonly PlantedBug[] = [
 ]
 
 export const TIME_OFF_BUGS: readonly PlantedBug[] = [
-  bug('running-time-is-no-age', 'While the clock is in doubt, new segments do not age by running time', {
-    file: 'storage/src/retention.ts',
-    from: 'monotonicMs - unchangedSinceMs > retentionMs',
-    to: 'false',
+  bug('running-time-is-no-age', 'While the clock is in doubt, new segments do not age', {
+    file: 'base/src/time/clock.ts',
+    from: 'isOfLaterClock ? nowMs : deletionMs',
+    to: 'deletionMs',
   }),
-  bug('trust-ends-no-wait', 'A broker keeps waiting after "ottla broker trust-clock"', {
-    file: 'broker/src/cluster/clock/deletion-clock.ts',
-    from: 'this.#own = this.#machineTime()',
+  bug('trust-ends-no-wait', 'A downtime does not count after "ottla broker trust-clock"', {
+    file: DELETION_CLOCK,
+    from: 'if (isTrusted) this.#witnessAll()',
     to: '',
   }),
 ].map((one) => ({ ...one, focus: 'time-off' }))
+
+export const WRONG_CLOCK_BUGS: readonly PlantedBug[] = [
+  bug('jump-is-witnessed', 'A jump of the clock counts as age once it has lasted for an hour', {
+    file: 'broker/src/cluster/clock/witnessed-time.ts',
+    from: 'Math.abs(nowMs - endMs) <= CLOCK_STEP_MS_MAX',
+    to: 'true',
+  }),
+  bug('new-broker-vouches-for-the-past', 'A broker with a new disk takes all earlier time for witnessed', {
+    file: 'broker/src/lifecycle/startup.ts',
+    from: 'parts.image().topicsByName.size === 0',
+    to: 'true',
+  }),
+  bug('fetches-before-asking', 'A new broker dates its copies before it has compared its clock with another', {
+    file: DELETION_CLOCK,
+    from: 'peer !== undefined && this.#peerOffsetsMs.size === 0',
+    to: 'false',
+  }),
+].map((one) => ({ ...one, focus: 'wrong-clock' }))
 
 export const MISSING_SEGMENT_BUGS: readonly PlantedBug[] = [
   bug('missing-start-is-retention', 'After a crash, a replica takes its missing oldest segments for expired', {

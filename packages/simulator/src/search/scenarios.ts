@@ -10,6 +10,7 @@ import { LOG_SCENARIO } from '../log-scenario.ts'
 import { MISSING_SEGMENTS_SCENARIO } from '../mistakes/missing-segments-scenario.ts'
 import { MISTAKES_SCENARIO } from '../mistakes/mistakes-scenario.ts'
 import { TIME_OFF_SCENARIO } from '../mistakes/time-off-scenario.ts'
+import { WRONG_CLOCK_SCENARIO } from '../mistakes/wrong-clock-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { SLOW_READERS_SCENARIO } from '../ranges/slow-readers-scenario.ts'
 import { RESTORE_SCENARIO } from '../restore-scenario.ts'
@@ -37,6 +38,7 @@ export const SCENARIOS: readonly Scenario[] = [
   DISKS_SCENARIO,
   MISTAKES_SCENARIO,
   TIME_OFF_SCENARIO,
+  WRONG_CLOCK_SCENARIO,
   MISSING_SEGMENTS_SCENARIO,
   CONSUMER_SCENARIO,
   STREAMS_SCENARIO,

@@ -3,7 +3,9 @@
  * segments as soon as their cleaned segment is complete. If the log is truncated, deleted or closed meanwhile, the
  * compaction is aborted, and the segments replaced so far remain.
  */
+
 import { JobError, JobStoppedError, type Threads } from '@ottla/base/threads'
+import type { AgeEvidence } from '@ottla/base/time'
 import type { Log } from '../log.ts'
 import { compactionJob } from './compact.ts'
 import type { CleanedSegment, CompactionLimits, CompactionResult } from './compaction-job.ts'
@@ -18,7 +20,7 @@ export interface CompactLogOptions {
   /** See `CompactionInput`. */
   readonly tombstonesDueMs: number
   /** See `DeletionTime`. */
-  readonly deletionMs?: number
+  readonly evidence?: AgeEvidence | undefined
   /** `log.cleaner.io.max.bytes.per.second`, for reads and writes together. */
   readonly bytesPerSecondMax: number
   readonly signal: AbortSignal
@@ -77,7 +79,7 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
       firstDirtyOffset,
       nowMs,
       tombstonesDueMs,
-      deletionMs: options.deletionMs,
+      evidence: options.evidence,
       endOffset: plan.endOffset,
       packedLastOfProducers: log.producers.packLastOfEach(),
     }

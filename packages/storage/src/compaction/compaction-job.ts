@@ -1,4 +1,5 @@
 /** The input and the results of a compaction. They are plain data, because a compaction runs in another thread. */
+import type { DeletionTime } from '@ottla/base/time'
 
 /** Limits from the topic and broker configuration. */
 export interface CompactionLimits {
@@ -39,7 +40,7 @@ export interface CompactionInput extends CompactionLimits {
    */
   readonly tombstonesDueMs: number
   /** See `DeletionTime`. */
-  readonly deletionMs?: number | undefined
+  readonly evidence?: DeletionTime['evidence']
   /** See `ProducerStates.packLastOfEach`. */
   readonly packedLastOfProducers: Float64Array
 }

@@ -38,11 +38,22 @@ test('the end offset of the removed tombstones never decreases', () => {
   assert.equal(removal.endOffset, 42)
 })
 
-test('while the clock is in doubt, a tombstone is removed if its retention began within the last hour, or has ended by the deletion time', () => {
-  const HOUR_MS = 3_600_000
-  const input = { nowMs: NOW_MS, deletionMs: NOW_MS - 3 * HOUR_MS, deleteRetentionMs: 1000, tombstonesDueMs: NOW_MS }
-  const removal = new TombstoneRemoval(input, emptyStats())
-  const agesMs = [HOUR_MS - 1000, HOUR_MS - 999, 3 * HOUR_MS - 1, 3 * HOUR_MS]
-  const removed = agesMs.map((ageMs) => removal.removes(withHorizon(tombstones(40, NOW_MS - ageMs))))
-  assert.deepEqual(removed, [true, false, false, true])
+test('a tombstone is removed after its retention in witnessed time, and until then does not count as retained for a replica', () => {
+  const witnessed = [
+    { fromMs: 0, toMs: NOW_MS - 9000 },
+    { fromMs: NOW_MS - 1500, toMs: NOW_MS },
+  ]
+  const outcomes = [NOW_MS, NOW_MS - 1].map((tombstonesDueMs) => {
+    const stats = emptyStats()
+    const input = { nowMs: NOW_MS, evidence: { witnessed }, deleteRetentionMs: 2000, tombstonesDueMs }
+    const removal = new TombstoneRemoval(input, stats)
+    const removed = [9499, 9500, 9501].map((agoMs) =>
+      removal.removes(withHorizon(tombstones(40, NOW_MS - agoMs + 2000))),
+    )
+    return [...removed, stats.tombstonesRetained]
+  })
+  assert.deepEqual(outcomes, [
+    [false, true, true, 0],
+    [false, false, true, 1],
+  ])
 })

@@ -7,7 +7,7 @@ import { deletionMsOf } from '@ottla/base/time'
 import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
 import type { CompactionInput, CompactionStats } from './compaction-job.ts'
 
-type RemovalInput = Pick<CompactionInput, 'nowMs' | 'deletionMs' | 'tombstonesDueMs' | 'deleteRetentionMs'>
+type RemovalInput = Pick<CompactionInput, 'nowMs' | 'evidence' | 'tombstonesDueMs' | 'deleteRetentionMs'>
 
 export class TombstoneRemoval {
   readonly #input: RemovalInput
@@ -27,9 +27,10 @@ export class TombstoneRemoval {
   removes(batch: Buffer): boolean {
     const { nowMs, tombstonesDueMs, deleteRetentionMs } = this.#input
     const horizonMs = batchBaseTimestamp(batch, 0)
-    if (!hasDeleteHorizon(batchAttributes(batch, 0)) || horizonMs > nowMs) return false
-    const doubtedMs = nowMs - deletionMsOf(horizonMs - deleteRetentionMs, this.#input)
-    if (horizonMs > tombstonesDueMs - doubtedMs) {
+    if (!hasDeleteHorizon(batchAttributes(batch, 0))) return false
+    const deletionMs = deletionMsOf(horizonMs - deleteRetentionMs, this.#input)
+    if (horizonMs > deletionMs) return false
+    if (horizonMs > tombstonesDueMs - (nowMs - deletionMs)) {
       this.#stats.tombstonesRetained++
       return false
     }

@@ -153,6 +153,6 @@ export class LogProducers {
 }
 
 export function removeExpiredProducers(states: ProducerStates, clock: Clock): void {
-  const { nowMs, deletionMs } = deletionTime(clock)
-  states.removeExpired(nowMs, deletionMs)
+  const { nowMs, evidence } = deletionTime(clock)
+  states.removeExpired(nowMs, evidence)
 }

@@ -21,7 +21,7 @@
  */
 
 import { assert } from '@ottla/base'
-import { type DeletionTime, deletionMsOf } from '@ottla/base/time'
+import { type AgeEvidence, type DeletionTime, deletionMsOf } from '@ottla/base/time'
 import {
   batchAttributes,
   batchBaseOffset,
@@ -296,8 +296,8 @@ export class ProducerStates {
   }
 
   /** Expires producers whose last batch is too old, unless they have an open transaction. */
-  removeExpired(nowMs: number, deletionMs = nowMs): void {
-    this.removeIdle({ nowMs, deletionMs }, this.expirationMs)
+  removeExpired(nowMs: number, evidence?: AgeEvidence): void {
+    this.removeIdle({ nowMs, evidence }, this.expirationMs)
   }
 
   /** Expires the producers that have been idle for at least `idleMs`, and returns their number. O(producers). */

@@ -10,7 +10,7 @@ import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { endpointOf, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { failureDomains } from '../controller/broker-hosts.ts'
-import type { Peer } from './deletion-clock.ts'
+import type { ClockReport, Peer } from './deletion-clock.ts'
 
 /** The others ask at once, and again every ten seconds. After this time, their silence is logged. */
 const SILENCE_MS_MAX = 15_000
@@ -20,8 +20,8 @@ export interface ClockExchangeOptions {
   /** The name of the inter-broker listener. */
   readonly listener: string
   readonly image: () => MetadataImage
-  /** Resolves to the time of another broker, or to null if it gives none. Never rejects. */
-  readonly ask: (brokerId: number) => Promise<number | null>
+  /** Resolves to the report of another broker, or to null if it gives none. Never rejects. */
+  readonly ask: (brokerId: number) => Promise<ClockReport | null>
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -60,11 +60,11 @@ export class ClockExchange {
       .map((id) => ({ id, domain: domainOf(id), isLive: image.sessions.has(id) }))
   }
 
-  async timeOf(brokerId: number): Promise<number | null> {
+  async timeOf(brokerId: number): Promise<ClockReport | null> {
     const { image, ask, clock, logger } = this.#options
     this.#asked.set(brokerId, image().sessions.get(brokerId)?.incarnation)
-    const timeMs = await ask(brokerId)
-    if (timeMs === null) {
+    const report = await ask(brokerId)
+    if (report === null) {
       this.#answeredMs.delete(brokerId)
       return null
     }
@@ -75,7 +75,7 @@ export class ClockExchange {
       this.#isLogged = true
       logger.error(problem, { event: 'listener.unreached', ...taskFields('advertised-address') })
     }
-    return timeMs
+    return report
   }
 
   /**

@@ -4,6 +4,7 @@ import { seededRandom } from '@ottla/base'
 import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { deletionMsOf, deletionTime } from '@ottla/base/time'
 import { DeletionClock } from './deletion-clock.ts'
 
 const MINUTE = 60_000
@@ -23,7 +24,7 @@ function fixture(peers: { id: number; domain?: string; isLive: boolean; aheadMs:
   const timeOf = async (id: number) => {
     await time.sleep(1)
     const { aheadMs } = peers.find((peer) => peer.id === id)!
-    return aheadMs === null ? null : trueMs() + aheadMs
+    return aheadMs === null ? null : { timeMs: trueMs() + aheadMs, witnessed: [] }
   }
   const syncs = new SyncQueue(disk, { directories: DIRECTORIES })
   const options = {
@@ -49,13 +50,15 @@ function fixture(peers: { id: number; domain?: string; isLive: boolean; aheadMs:
       await time.run(1)
       return clock
     },
-    store: (path: string, text: string) => disk.replaceFile(`${path}/.ottla_clock`, Buffer.from(text)),
+    store: (path: string, text: string, name = 'clock') =>
+      disk.replaceFile(`${path}/.ottla_${name}`, Buffer.from(text)),
     stored: (path: string): number => JSON.parse(`${disk.readFile(`${path}/.ottla_clock`)}`).timeMs - START_MS,
     lines: () => logger.lines.map(({ level, message }) => `${level} ${/ahead|behind|again/.exec(message)}`),
   }
 }
 
 const peer = (id: number, aheadMs: number | null = 0) => ({ id, isLive: true, aheadMs })
+const ageOf = (clock: DeletionClock, timeMs: number) => deletionMsOf(timeMs, deletionTime(clock)) - timeMs
 const stored = (ageMs: number) => `{"timeMs":${START_MS - ageMs}}`
 
 // biome-ignore format: a table
@@ -73,7 +76,10 @@ for (const [name, files, timeMs] of STARTS) {
     const { open, store, lines } = fixture()
     for (const [index, text] of files.entries()) store(DIRECTORIES[index]!, text)
     const clock = open()
-    assert.deepEqual([clock.deletionMs(), clock.ownMs(), clock.wallMs(), lines()], [timeMs, timeMs, START_MS, []])
+    assert.deepEqual(
+      [clock.evidence().deletionMs, clock.report().timeMs, clock.wallMs(), lines()],
+      [timeMs, timeMs, START_MS, []],
+    )
   })
 }
 
@@ -81,43 +87,42 @@ test('a file that cannot be read is not a first start, and a bug is not hidden',
   const { open, store, disk } = fixture()
   store('/one', stored(0))
   disk.failNext({ operation: 'read', path: '/one/.ottla_clock', code: 'EIO' })
-  assert.equal(open().deletionMs(), 0)
+  assert.equal(open().evidence().deletionMs, 0)
   disk.exists = () => assert.fail('a bug')
   assert.throws(open, /a bug/)
 })
 
-test('a sole broker waits for an hour of running time after a jump, across a restart, and logs each change once', async () => {
+test('a sole broker doubts its clock for an hour of running time after a jump, across a restart, and logs each change once', async () => {
   const { time, started, trueMs, lines, logger } = fixture()
   const first = await started()
   time.jumpWall(8 * DAY)
   await time.run(30 * MINUTE)
-  assert.deepEqual([first.deletionMs(), lines()], [trueMs(), ['warn ahead']])
+  assert.deepEqual([first.evidence().deletionMs, lines()], [trueMs(), ['warn ahead']])
   await time.until(first[Symbol.asyncDispose]())
   const second = await started()
   // The first run noticed the jump in its next round, and stored the wait at its end.
-  await time.run(30 * MINUTE + ROUND_MS - 2)
-  assert.ok(second.deletionMs() <= trueMs())
-  await time.run(1)
-  assert.deepEqual([second.deletionMs(), lines()], [time.wallMs(), ['warn ahead', 'warn ahead', 'info again']])
+  await time.run(30 * MINUTE + ROUND_MS - 3)
+  assert.ok(second.evidence().deletionMs <= trueMs())
+  await time.run(2)
+  assert.deepEqual([second.evidence().deletionMs, lines()], [time.wallMs(), ['warn ahead', 'warn ahead', 'info again']])
   assert.match(logger.lines[2]!.message, /follows this machine's clock/)
 })
 
-test('a sole broker deletes nothing early, however long its clock stays ahead', async (t) => {
+test('a sole broker deletes nothing early, however long its clock stays ahead', async () => {
   const { time, started, trueMs } = fixture()
   const clock = await started()
   time.jumpWall(8 * DAY)
   await time.run(2 * HOUR)
-  t.todo('A single broker deletes early if its clock stays ahead')
-  assert.equal(clock.deletionMs(), trueMs())
+  assert.equal(ageOf(clock, START_MS), trueMs() - START_MS)
 })
 
-test('a broker that runs for 45 minutes a day deletes by the time of its previous run, even if its clock is then wrong', async () => {
+test('a broker that runs for 45 minutes a day vouches for the time of its previous run, even if its clock is then wrong', async () => {
   const { time, started } = fixture()
   const lagsInDays: number[] = []
   for (const days of [1, 1, 1, 300, 1]) {
     const clock = await started()
     await time.run(45 * MINUTE)
-    lagsInDays.push(Math.round((time.wallMs() - clock.deletionMs()) / DAY))
+    lagsInDays.push(Math.round((time.wallMs() - clock.evidence().deletionMs) / DAY))
     await time.until(clock[Symbol.asyncDispose]())
     time.jumpWall(days * DAY - 45 * MINUTE)
   }
@@ -131,7 +136,7 @@ test('runs of 20 minutes add up to the wait, although each starts with another j
   for (let run = 0; run < 4; run++) {
     const clock = await started()
     await time.run(20 * MINUTE - 2)
-    days.push(Math.round((clock.deletionMs() - START_MS) / DAY) + 1)
+    days.push(Math.round((clock.evidence().deletionMs - START_MS) / DAY) + 1)
     await time.run(1)
     await time.until(clock[Symbol.asyncDispose]())
     time.jumpWall(DAY)
@@ -143,7 +148,7 @@ test('the warning states both times', async () => {
   const { time, started, logger } = fixture()
   const clock = await started()
   time.jumpWall(DAY)
-  clock.deletionMs()
+  clock.evidence()
   const reason = 'the clock says 2023-11-15T22:13:20.001Z, and the broker uses 2023-11-14T22:13:20.001Z'
   assert.deepEqual(logger.lines[0]!.fields, { event: 'clock.doubted', task: 'clock', reason })
 })
@@ -152,12 +157,12 @@ test('a broker does not vouch for a jump that no deletion has noticed yet, and v
   const { time, started, trueMs } = fixture()
   const clock = await started()
   time.jumpWall(MINUTE)
-  assert.equal(clock.ownMs(), trueMs() + MINUTE)
+  assert.equal(clock.report().timeMs, trueMs() + MINUTE)
   time.jumpWall(DAY)
-  assert.equal(clock.ownMs(), trueMs() + MINUTE)
+  assert.equal(clock.report().timeMs, trueMs() + MINUTE)
 })
 
-test('in a cluster, a first start deletes nothing until the others were asked', async () => {
+test('in a cluster, a first start knows no age, and the others can contradict its clock', async () => {
   // biome-ignore format: a table
   const rows: [name: string, aheadMs: number | null, isLive: boolean, laterMs: number, lines: string[]][] = [
     ['they agree', 0, true, 0, []],
@@ -168,10 +173,10 @@ test('in a cluster, a first start deletes nothing until the others were asked', 
   for (const [name, aheadMs, isLive, laterMs, expected] of rows) {
     const { time, open, trueMs, lines } = fixture([{ id: 2, isLive, aheadMs }])
     const clock = open()
-    assert.equal(clock.deletionMs(), 0, name)
+    assert.equal(ageOf(clock, START_MS - DAY), 0, name)
     void clock.start()
     await time.run(1)
-    assert.deepEqual([clock.deletionMs() - trueMs(), lines()], [laterMs, expected], name)
+    assert.deepEqual([clock.evidence().deletionMs - trueMs(), lines()], [laterMs, expected], name)
   }
 })
 
@@ -179,7 +184,7 @@ test('a clock that is behind the others is reported with both times, until it is
   const { time, started, lines, logger } = fixture([peer(2), peer(3)])
   const clock = await started()
   time.jumpWall(-DAY)
-  assert.deepEqual([clock.wallMs(), clock.deletionMs()], [time.wallMs() + DAY, time.wallMs()])
+  assert.deepEqual([clock.wallMs(), clock.evidence().deletionMs], [time.wallMs() + DAY, time.wallMs()])
   const reason = 'the clock says 2023-11-13T22:13:20.001Z, and the broker uses 2023-11-14T22:13:20.001Z'
   assert.deepEqual(logger.lines[0]!.fields, { event: 'clock.doubted', task: 'clock', reason })
   await time.run(2 * ROUND_MS)
@@ -210,7 +215,7 @@ test('a sole broker whose clock is set back keeps its time for an hour of runnin
   const { time, started, trueMs, lines } = fixture()
   const first = await started()
   time.jumpWall(-8 * DAY)
-  assert.deepEqual([first.wallMs(), first.ownMs(), first.isCorrected], [trueMs(), trueMs(), true])
+  assert.deepEqual([first.wallMs(), first.report().timeMs, first.isCorrected], [trueMs(), trueMs(), true])
   await time.run(30 * MINUTE)
   await time.until(first[Symbol.asyncDispose]())
   const second = await started()
@@ -246,7 +251,7 @@ for (const [name, jumpMs, timeMs, vouchedMs] of SET_BACK) {
   test(name, () => {
     const { open, store } = fixture()
     store('/one', JSON.stringify({ jumpMs: START_MS + jumpMs, lastedMs: HOUR, timeMs: START_MS + timeMs }))
-    assert.equal(open().ownMs() - START_MS, vouchedMs)
+    assert.equal(open().report().timeMs - START_MS, vouchedMs)
   })
 }
 
@@ -257,7 +262,7 @@ test('timestamps follow a corrected clock at once, also one that is set right fr
     time.jumpWall(wrongMs)
     await time.run(MINUTE)
     time.jumpWall(-wrongMs)
-    assert.deepEqual([clock.wallMs(), clock.deletionMs(), clock.isCorrected], [trueMs(), trueMs(), false])
+    assert.deepEqual([clock.wallMs(), clock.evidence().deletionMs, clock.isCorrected], [trueMs(), trueMs(), false])
   }
 })
 
@@ -269,7 +274,10 @@ test('a clock that has always been behind takes the time of the others, but stor
     const { time, started, trueMs, stored } = fixture([...peers])
     const clock = await started()
     await time.run(1)
-    assert.deepEqual([clock.wallMs(), clock.deletionMs(), stored('/one')], [trueMs() + DAY, trueMs(), storedMs])
+    assert.deepEqual(
+      [clock.wallMs(), clock.evidence().deletionMs, stored('/one')],
+      [trueMs() + DAY, trueMs(), storedMs],
+    )
   }
 })
 
@@ -277,10 +285,10 @@ test('the others confirm a long downtime without a warning', async () => {
   const { time, open, store, lines } = fixture([peer(2)])
   store('/one', stored(7 * DAY))
   const clock = open()
-  assert.equal(clock.deletionMs(), START_MS - 7 * DAY)
+  assert.equal(clock.evidence().deletionMs, START_MS - 7 * DAY)
   void clock.start()
   await time.run(1)
-  assert.deepEqual([clock.deletionMs(), lines()], [time.wallMs(), []])
+  assert.deepEqual([clock.evidence().deletionMs, lines()], [time.wallMs(), []])
 })
 
 test('a contradiction lasts while the other broker is down or silent, and ends when it is unregistered', async () => {
@@ -291,27 +299,27 @@ test('a contradiction lasts while the other broker is down or silent, and ends w
   for (const [index, change] of steps.entries()) {
     change()
     await time.run(ROUND_MS + 1)
-    assert.equal(clock.deletionMs() - trueMs(), index === 2 ? 0 : -DAY)
+    assert.equal(clock.evidence().deletionMs - trueMs(), index === 2 ? 0 : -DAY)
   }
 })
 
-test('the time is stored at the start and every five minutes, regardless of a failed or hung directory', async () => {
+test('the time is stored at the start and every minute, regardless of a failed or hung directory', async () => {
   const { time, disk, syncs, started, stored } = fixture()
-  disk.failNext({ operation: 'create', path: '/two/.ottla_clock.tmp', code: 'ENOSPC' })
+  disk.failNext({ operation: 'create', path: '/two/.ottla_uptime.tmp', code: 'ENOSPC' })
   const clock = await started()
-  await time.run(5 * MINUTE - 2)
+  await time.run(MINUTE - 2)
   assert.deepEqual([stored('/one'), disk.exists('/two/.ottla_clock')], [0, false])
   await time.run(1)
-  assert.deepEqual(DIRECTORIES.map(stored), [5 * MINUTE, 5 * MINUTE])
+  assert.deepEqual(DIRECTORIES.map(stored), [MINUTE, MINUTE])
   disk.holdSyncs('/one/.ottla_clock.tmp')
   const paths: string[] = []
   const { replaceFile } = syncs
   syncs.replaceFile = (path, bytes) => {
-    paths.push(path.slice(0, 4))
+    if (path.endsWith('clock')) paths.push(path.slice(0, 4))
     return replaceFile.call(syncs, path, bytes)
   }
-  await time.run(10 * MINUTE)
-  assert.deepEqual([paths, stored('/two')], [['/one', '/two', '/two'], 15 * MINUTE])
+  await time.run(2 * MINUTE)
+  assert.deepEqual([paths, stored('/two')], [['/one', '/two', '/two'], 3 * MINUTE])
   let isStopped = false
   void clock[Symbol.asyncDispose]().then(() => (isStopped = true))
   await time.settle()
@@ -343,8 +351,11 @@ test("an operator's word ends the wait after a jump in either direction, also fo
     time.jumpWall(jumpMs)
     await time.run(ROUND_MS)
     assert.deepEqual(await time.until(clock.trust()), { timeMs: time.wallMs(), isTrusted: true })
-    assert.deepEqual([clock.deletionMs(), clock.wallMs(), lines().at(-1)], [time.wallMs(), time.wallMs(), 'info again'])
-    assert.deepEqual([open().deletionMs(), open().wallMs()], [time.wallMs(), time.wallMs()])
+    assert.deepEqual(
+      [clock.evidence().deletionMs, clock.wallMs(), lines().at(-1)],
+      [time.wallMs(), time.wallMs(), 'info again'],
+    )
+    assert.deepEqual([open().evidence().deletionMs, open().wallMs()], [time.wallMs(), time.wallMs()])
   }
 })
 
@@ -353,8 +364,97 @@ test("an operator's word overrules the last report of a broker that is down, but
   const { time, started, trueMs } = fixture(peers)
   const clock = await started()
   const trusting = clock.trust()
-  assert.equal(clock.deletionMs(), trueMs() - DAY)
-  assert.deepEqual([(await time.until(trusting)).isTrusted, clock.deletionMs()], [false, trueMs() - DAY])
+  assert.equal(clock.evidence().deletionMs, trueMs() - DAY)
+  assert.deepEqual([(await time.until(trusting)).isTrusted, clock.evidence().deletionMs], [false, trueMs() - DAY])
   peers[0]!.isLive = false
-  assert.deepEqual([(await time.until(clock.trust())).isTrusted, clock.deletionMs()], [true, trueMs()])
+  assert.deepEqual([(await time.until(clock.trust())).isTrusted, clock.evidence().deletionMs], [true, trueMs()])
+})
+
+const uptime = (...days: [from: number, to: number][]) =>
+  JSON.stringify(days.map((span) => span.map((day) => START_MS + day * DAY)))
+
+// biome-ignore format: a table
+const FILES: [name: string, clock: string | null, uptime: string | null, days: number][] = [
+  ['no time before a first start counts', null, null, 0],
+  ['the time of release 2.0 counts, and the downtime since does not', stored(2 * DAY), null, 8],
+  ['the stored periods count', stored(2 * DAY), uptime([-9, -8], [-4, -2]), 3],
+  ['so they do without the stored time', null, uptime([-9, -8], [-4, -2]), 3],
+  ['a second upgrade adds the time of the rollback, and keeps the downtime before it', stored(0), uptime([-9, -8], [-4, -2]), 5],
+  ['periods that are cut off do not count', stored(0), uptime([-9, -8], [-4, 0]).slice(0, -3), 0],
+  ['nor do periods that overlap', stored(0), uptime([-9, -2], [-4, 0]), 0],
+  ['a period may be empty', stored(0), uptime([-9, -8], [0, 0]), 1],
+]
+
+for (const [name, clock, periods, days] of FILES) {
+  test(name, () => {
+    const { open, store } = fixture()
+    if (clock !== null) store('/one', clock)
+    if (periods !== null) store('/one', periods, 'uptime')
+    const { witnessed } = open().evidence()
+    assert.equal(
+      deletionMsOf(START_MS - 10 * DAY, { nowMs: START_MS, evidence: { witnessed } }),
+      START_MS + (days - 10) * DAY,
+    )
+  })
+}
+
+test('the time before a first start counts in a cluster without topics, but no downtime does', () => {
+  const { open, store } = fixture()
+  const age = () => {
+    const clock = open()
+    clock.foundEmptyCluster()
+    return ageOf(clock, START_MS - 10 * DAY)
+  }
+  assert.equal(age(), 10 * DAY)
+  store('/one', stored(2 * DAY))
+  assert.equal(age(), 8 * DAY)
+})
+
+test('runs of half a minute add up, because a stop stores the time', async () => {
+  const { time, started, open } = fixture()
+  for (let run = 0; run < 4; run++) {
+    const clock = await started()
+    await time.run(30_000)
+    await time.until(clock[Symbol.asyncDispose]())
+    time.jumpWall(DAY)
+  }
+  assert.equal(Math.round(ageOf(open(), START_MS) / 1000), 120)
+})
+
+test('a follower compares its clock with that of its first leader on another host', async () => {
+  const { open, trueMs } = fixture([peer(2), peer(3)])
+  const clock = open()
+  const unasked = () => assert.fail('asked')
+  await clock.compareWith(4, unasked)
+  await assert.rejects(
+    clock.compareWith(2, () => Promise.reject(new Error('closed'))),
+    /closed/,
+  )
+  const timeMs = trueMs() + 30 * DAY
+  await clock.compareWith(2, async () => ({ timeMs, witnessed: [{ fromMs: timeMs - DAY, toMs: timeMs }] }))
+  await clock.compareWith(3, unasked)
+  assert.deepEqual([clock.wallMs(), ageOf(clock, timeMs - DAY)], [timeMs, DAY])
+})
+
+test('only another broker that agrees confirms a clock', async () => {
+  const confirmed = []
+  for (const peers of [[], [peer(2)], [peer(2, DAY)], [peer(2, -DAY)]])
+    confirmed.push((await fixture(peers).started()).evidence().isConfirmed)
+  assert.deepEqual(confirmed, [false, true, false, false])
+})
+
+test("an operator's word counts a downtime, also for the next run, unless another broker contradicts it", async () => {
+  for (const [peers, days] of [
+    [[], 10],
+    [[peer(2, -DAY)], 8],
+  ] as const) {
+    const { time, started, open, store } = fixture([...peers])
+    store('/one', stored(2 * DAY))
+    const clock = await started()
+    await time.until(clock.trust())
+    assert.deepEqual(
+      [clock, open()].map((one) => Math.round(ageOf(one, START_MS - 10 * DAY) / DAY)),
+      [days, days],
+    )
+  }
 })

@@ -1,27 +1,24 @@
 /**
- * The clock of a broker's components (README.md). This file collects the inputs of deletion-time.ts, stores its result,
- * and logs a doubt.
- *
- * `.ottla_clock` in each log directory is JSON: {"timeMs":N} with a recent trusted time, or
- * {"jumpMs":N,"lastedMs":N,"timeMs":N}, which adds the time according to a jump, and the running time for which that
- * has lasted. It is replaced atomically. If a write fails or is lost, the next start finds an earlier time, which can
- * only delay deletion. A start continues from these values, as if the machine had been suspended.
+ * The clock of a broker's components (README.md). This file collects the inputs of deletion-time.ts and
+ * witnessed-time.ts, stores their results, and logs a doubt.
  */
 import { assert } from '@ottla/base'
-import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
+import type { Disk, SyncQueue } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import { type Clock, formatIsoTime, type Timer, type Timers } from '@ottla/base/time'
+import { type AgeEvidence, type Clock, formatIsoTime, type Span, type Timer, type Timers } from '@ottla/base/time'
+import { readTimes, writeTimes } from './clock-files.ts'
 import { decideTimes, type OwnTime, type Times } from './deletion-time.ts'
+import { advanced, united } from './witnessed-time.ts'
 
-const FILE_NAME = '.ottla_clock'
 const ROUND_INTERVAL_MS = 10_000
-const SAVE_INTERVAL_MS = 300_000
+/** A crash loses at most about this much witnessed time. */
+const SAVE_INTERVAL_MS = 60_000
 /** A smaller step back of the clock is noticed only in the next round. */
 const STEP_BACK_MS_MAX = 60_000
 const TASK = taskFields('clock')
 
 const WARNINGS = {
-  ahead: `Deletion by age ignores this machine's clock, which is more than an hour ahead of the other brokers, or of its own earlier time. If a clock is wrong, correct it within an hour. After a downtime or a suspension, new data expires as usual, and older data up to an hour late; to end that wait, run "ottla broker trust-clock"`,
+  ahead: `Deletion by age ignores this machine's clock, which is more than an hour ahead of the other brokers, or of its own earlier time. If a clock is wrong, correct it. After a downtime or a suspension, this warning ends within an hour, and the time off adds to no record's age. To count it, and delete what has expired meanwhile, run "ottla broker trust-clock"`,
   behind: `This machine's clock is more than an hour behind the other brokers, or its own earlier time, so timestamps continue from that time. If a clock is wrong, correct it within an hour. If all are right, wait for that hour, or run "ottla broker trust-clock"`,
 }
 
@@ -30,6 +27,17 @@ export interface Peer {
   /** Brokers with the same value share a clock, so their times count once. */
   readonly domain: string | number
   readonly isLive: boolean
+}
+
+/** A broker's answer to DescribeClock. */
+export interface ClockReport {
+  /**
+   * The time that it vouches for. It is not the deletion time, or brokers that restart together would wait for each
+   * other.
+   */
+  readonly timeMs: number
+  /** Empty from a broker of release 2.0. */
+  readonly witnessed: readonly Span[]
 }
 
 export interface DeletionClockOptions {
@@ -42,8 +50,8 @@ export interface DeletionClockOptions {
   readonly directories: readonly string[]
   /** Returns the other registered brokers. */
   readonly peers: () => readonly Peer[]
-  /** Resolves to the `ownMs` of another broker, or to null if it gives none. Never rejects. */
-  readonly timeOf: (brokerId: number) => Promise<number | null>
+  /** Resolves to the report of another broker, or to null if it gives none. Never rejects. */
+  readonly timeOf: (brokerId: number) => Promise<ClockReport | null>
 }
 
 export class DeletionClock implements Clock, AsyncDisposable {
@@ -53,6 +61,9 @@ export class DeletionClock implements Clock, AsyncDisposable {
   readonly #options: DeletionClockOptions
   readonly #hasStoredTime: boolean
   #own: OwnTime
+  #witnessed: readonly Span[]
+  /** The monotonic time at which the last witnessed period ends. */
+  #witnessedAtMs: number
   /**
    * The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by
    * being left alone.
@@ -72,10 +83,14 @@ export class DeletionClock implements Clock, AsyncDisposable {
   constructor(options: DeletionClockOptions) {
     this.#options = options
     const nowMs = this.monotonicMs()
-    const stored = options.directories.flatMap((path) => storedIn(options.disk, { path, nowMs }) ?? [])
-    this.#hasStoredTime = stored.length > 0
-    this.lastRunMs = Math.max(0, ...stored.map(({ offsetMs }) => Math.round(offsetMs + nowMs)))
-    this.#own = stored.toSorted((a, b) => b.offsetMs - a.offsetMs)[0] ?? this.#machineTime()
+    const all = options.directories.flatMap((path) => readTimes(options.disk, path) ?? [])
+    const [stored] = all.sort((a, b) => b.timeMs - a.timeMs)
+    const jump = stored?.wait ? { offsetMs: stored.wait.jumpMs - nowMs, sinceMs: nowMs - stored.wait.lastedMs } : null
+    this.#hasStoredTime = stored !== undefined
+    this.lastRunMs = stored?.timeMs ?? 0
+    this.#own = stored === undefined ? this.#machineTime() : { offsetMs: stored.timeMs - nowMs, jump }
+    this.#witnessed = stored?.witnessed ?? []
+    this.#witnessedAtMs = nowMs
   }
 
   get isCorrected(): boolean {
@@ -93,18 +108,32 @@ export class DeletionClock implements Clock, AsyncDisposable {
     return this.#options.clock.monotonicMs()
   }
 
-  deletionMs(): number {
-    // Until the other brokers have been asked, nothing could reveal a wrong clock at a first start.
-    const isUnchecked = !this.hasAsked && !this.#hasStoredTime && this.#options.peers().length > 0
-    return isUnchecked ? 0 : this.#decide().deletionMs
+  evidence(): Required<AgeEvidence> {
+    const { deletionMs, stampMs } = this.#decide()
+    const isConfirmed = deletionMs === stampMs && this.#peerOffsetsMs.size > 0
+    return { witnessed: this.#witnessed, deletionMs, isConfirmed }
+  }
+
+  report(): ClockReport {
+    const timeMs = Math.round(this.#decide().own.offsetMs + this.monotonicMs())
+    return { timeMs, witnessed: this.#witnessed }
   }
 
   /**
-   * The time that this broker vouches for. It is not the deletion time, or brokers that restart together would wait for
-   * each other.
+   * Called at a start in a cluster without topics. At a first start, all earlier time then counts: no record can have
+   * been stored in it, and the timestamps of a backfill mean what they say.
    */
-  ownMs(): number {
-    return Math.round(this.#decide().own.offsetMs + this.monotonicMs())
+  foundEmptyCluster(): void {
+    if (!this.#hasStoredTime) this.#witnessAll()
+  }
+
+  /**
+   * Called before the first fetch from a leader. A follower dates its copies, so its clock must have been compared with
+   * another. Rejects if `ask` does.
+   */
+  async compareWith(leaderId: number, ask: () => Promise<ClockReport>): Promise<void> {
+    const peer = this.#options.peers().find(({ id }) => id === leaderId)
+    if (peer !== undefined && this.#peerOffsetsMs.size === 0) this.#note(peer, await ask())
   }
 
   /** Asks the other brokers and stores the time periodically, until disposal. */
@@ -116,21 +145,26 @@ export class DeletionClock implements Clock, AsyncDisposable {
   }
 
   /**
-   * Vouches for the machine's clock on an operator's word, and forgets the brokers that are down. The others can still
-   * contradict it.
+   * Vouches for the machine's clock on an operator's word, and forgets the brokers that are down. Unless the others
+   * contradict the clock, all time until now counts as witnessed.
    */
   async trust(): Promise<{ readonly timeMs: number; readonly isTrusted: boolean }> {
     this.#own = this.#machineTime()
     await this.#ask(this.#options.peers().filter(({ isLive }) => isLive))
-    if (!this.#isOver) this.#save()
-    await Promise.all(this.#saving.values())
-    return { timeMs: this.#options.clock.wallMs(), isTrusted: this.#doubt === null }
+    const isTrusted = this.#doubt === null
+    if (isTrusted) this.#witnessAll()
+    if (!this.#isOver) await this.#saveAgain()
+    return { timeMs: this.#options.clock.wallMs(), isTrusted }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isOver = true
     this.#timer?.cancel()
-    await Promise.all(this.#saving.values())
+    if (this.hasAsked) await this.#saveAgain()
+  }
+
+  #witnessAll(): void {
+    this.#witnessed = [{ fromMs: 0, toMs: this.#decide().stampMs }]
   }
 
   #machineTime(): OwnTime {
@@ -139,15 +173,28 @@ export class DeletionClock implements Clock, AsyncDisposable {
 
   /** Renews the reports of these brokers, and forgets all others. */
   async #ask(peers: readonly Peer[]): Promise<void> {
-    const asking = peers.map(async ({ id, domain, isLive }) => {
-      const timeMs = isLive ? await this.#options.timeOf(id) : null
-      if (timeMs !== null) this.#peerOffsetsMs.set(domain, timeMs - this.monotonicMs())
-    })
+    const asking = peers
+      .filter(({ isLive }) => isLive)
+      .map(async (peer) => this.#note(peer, await this.#options.timeOf(peer.id)))
     await Promise.all(asking)
     const domains = new Set(peers.map(({ domain }) => domain))
     for (const domain of this.#peerOffsetsMs.keys()) if (!domains.has(domain)) this.#peerOffsetsMs.delete(domain)
     this.hasAsked = true
     this.#decide()
+  }
+
+  #note({ domain }: Peer, report: ClockReport | null): void {
+    if (report === null) return
+    this.#peerOffsetsMs.set(domain, report.timeMs - this.monotonicMs())
+    this.#decide()
+    this.#witnessed = united(this.#witnessed, report.witnessed)
+  }
+
+  /** Stores the current times, which a write in flight may lack. */
+  async #saveAgain(): Promise<void> {
+    await Promise.all(this.#saving.values())
+    this.#save()
+    await Promise.all(this.#saving.values())
   }
 
   #save(): void {
@@ -157,13 +204,11 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const nowMs = this.monotonicMs()
     // The next run vouches for the stored time, so a later time is never taken from a single other broker, which may be
     // the wrong one.
-    const timeMs = !this.isCorrected ? deletionMs : this.#peerOffsetsMs.size > 1 ? stampMs : this.ownMs()
+    const timeMs = !this.isCorrected ? deletionMs : this.#peerOffsetsMs.size > 1 ? stampMs : this.report().timeMs
     const wait = jump && { jumpMs: Math.floor(nowMs + jump.offsetMs), lastedMs: Math.floor(nowMs - jump.sinceMs) }
-    const bytes = Buffer.from(JSON.stringify({ ...wait, timeMs }))
     this.#savedAtMs = nowMs
     for (const path of directories.filter((one) => !this.#saving.has(one))) {
-      // The checkpoints report a directory that cannot be written.
-      const written = syncs.replaceFile(`${path}/${FILE_NAME}`, bytes).catch(rethrowUnlessDiskError)
+      const written = writeTimes(syncs, { directory: path, timeMs, wait, witnessed: this.#witnessed })
       this.#saving.set(
         path,
         written.finally(() => this.#saving.delete(path)),
@@ -175,10 +220,14 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const { clock, logger } = this.#options
     const wallMs = clock.wallMs()
     const peerOffsetsMs = [...this.#peerOffsetsMs.values()]
-    const times = decideTimes(this.#own, { wallMs, monotonicMs: clock.monotonicMs(), peerOffsetsMs })
+    const monotonicMs = clock.monotonicMs()
+    const times = decideTimes(this.#own, { wallMs, monotonicMs, peerOffsetsMs })
     const { deletionMs, stampMs, own } = times
     assert(deletionMs <= wallMs && wallMs <= stampMs, 'A doubt must only delay deletion')
     this.#own = own
+    const ranMs = Math.floor(monotonicMs - this.#witnessedAtMs)
+    this.#witnessed = advanced(this.#witnessed, { ranMs, nowMs: stampMs })
+    this.#witnessedAtMs = monotonicMs
     this.#decidesBelowMs = stampMs > wallMs ? Number.POSITIVE_INFINITY : wallMs - STEP_BACK_MS_MAX
     const doubt = stampMs > wallMs ? 'behind' : deletionMs < wallMs ? 'ahead' : null
     // The other brokers usually dispel the doubt of a broker that has just started.
@@ -191,28 +240,4 @@ export class DeletionClock implements Clock, AsyncDisposable {
     else logger.warn(WARNINGS[doubt], { event: 'clock.doubted', ...TASK, reason })
     return times
   }
-}
-
-/**
- * Returns null if the directory has no stored time. A file that cannot be read yields the time 0, which confirms no
- * clock.
- */
-function storedIn(
-  disk: DeletionClockOptions['disk'],
-  { path, nowMs }: { path: string; nowMs: number },
-): OwnTime | null {
-  let text = ''
-  try {
-    if (!disk.exists(`${path}/${FILE_NAME}`)) return null
-    text = disk.readFile(`${path}/${FILE_NAME}`).toString()
-  } catch (error) {
-    rethrowUnlessDiskError(error)
-  }
-  const wait = /"jumpMs":(\d{1,15}),"lastedMs":(\d{1,7}),/.exec(text)
-  const jump = wait && { offsetMs: Number(wait[1]) - nowMs, sinceMs: nowMs - Number(wait[2]) }
-  return { offsetMs: Number(/"timeMs":(\d{1,15})\}/.exec(text)?.[1] ?? 0) - nowMs, jump }
-}
-
-function rethrowUnlessDiskError(error: unknown): void {
-  if (!(error instanceof DiskError)) throw error
 }

@@ -1,10 +1,10 @@
 /**
- * Decides which times deletion by age and timestamps use, from this broker's two clocks and the times of the other
- * brokers. Pure.
+ * Decides which time it is, from this broker's two clocks and the times of the other brokers. Pure. How much time has
+ * passed is a question for witnessed-time.ts.
  */
 import { CLOCK_ERROR_MS_MAX } from '@ottla/base/time'
 
-/** A broker vouches for a jump once the jump has lasted for this much running time. */
+/** A broker vouches for a jump once the jump has lasted for this much running time. That adds to no age. */
 const JUMP_WAIT_MS = 3_600_000
 
 /**

@@ -11,7 +11,7 @@
 import { aborted, assert, deferred, type LimitUse, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
-import { type Clock, deletionMs, type Timers, withTimeout } from '@ottla/base/time'
+import { type Clock, deletionTime, type Timers, withTimeout } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import {
   type ChangeSet,
@@ -433,7 +433,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
   async #removeTokens(ended: AbortSignal): Promise<void> {
     const { config, clock } = this.#options
     const intervalMs = config().int('delegation.token.expiry.check.interval.ms')
-    const plan = (image: MetadataImage) => ({ sets: planRemoveExpiredTokens(image, deletionMs(clock)), success: null })
+    const plan = (image: MetadataImage) => ({
+      sets: planRemoveExpiredTokens(image, deletionTime(clock)),
+      success: null,
+    })
     await this.#atIntervals(intervalMs, ended, () => this.#operateOne(plan))
   }
 

@@ -133,5 +133,10 @@ test('only expired tokens are removed', () => {
     { ...HELD, id: 'expired', expiryMs: NOW_MS - 1 },
     { ...HELD, id: 'old', maxMs: NOW_MS - 1 },
   )
-  assert.deepEqual(planRemoveExpiredTokens(image, NOW_MS), deleting('expired', 'old'))
+  assert.deepEqual(planRemoveExpiredTokens(image, { nowMs: NOW_MS }), deleting('expired', 'old'))
+  const evidence = { witnessed: [{ fromMs: NOW_MS, toMs: NOW_MS }] }
+  assert.deepEqual(
+    planRemoveExpiredTokens(image, { nowMs: 2 * NOW_MS, evidence }).flatMap(({ deletes }) => deletes),
+    [],
+  )
 })

@@ -4,6 +4,7 @@
  */
 
 import type { LimitUse } from '@ottla/base'
+import { type DeletionTime, deletionMsOf } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, encodeToken, type MetadataImage, type TokenImage, tokenKey } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
@@ -94,8 +95,8 @@ export function planAlterToken(
   return { sets: [write({ ...token, expiryMs })], success: expiryMs }
 }
 
-export function planRemoveExpiredTokens({ tokens }: MetadataImage, nowMs: number): readonly ChangeSet[] {
-  const expired = [...tokens.values()].filter((token) => hasExpired(token, nowMs))
+export function planRemoveExpiredTokens({ tokens }: MetadataImage, time: DeletionTime): readonly ChangeSet[] {
+  const expired = [...tokens.values()].filter((token) => hasExpired(token, deletionMsOf(token.issuedMs, time)))
   return splitChangeSet({ ifRevision: [], puts: [], deletes: expired.map(({ id }) => tokenKey(id)) })
 }
 

@@ -34,7 +34,7 @@ class Groups {
       firstKeptDay: () => (this.bytesMax === null ? null : firstKeptDay([this.cleanup.dormantBytes], this.bytesMax)),
       evicted: (groupId) => void this.evicted.push(groupId),
     },
-    deletionMs: () => this.deletionMs,
+    evidence: () => ({ witnessed: [{ fromMs: 0, toMs: this.deletionMs }] }),
     groups: this.groups,
     offsets: this.offsets,
     retentionMs: () => this.retentionMs,
@@ -105,7 +105,7 @@ test('an offset ages by the deletion time', () => {
   assert.equal(one.offsets.countOf('g'), 1)
 })
 
-test('a doubted clock delays an expiry only if the time that it counts from is over an hour old', () => {
+test('a short limit counts only witnessed time too', () => {
   const one = new Groups()
   one.retentionMs = 60_000
   one.deletionMs = START_MS - 1
@@ -113,7 +113,10 @@ test('a doubted clock delays an expiry only if the time that it counts from is o
   one.commit('from the last member', OLD)
   one.commit('from the commit', { ...OLD, expiresInMs: 0 })
   one.run(one.pass())
-  assert.deepEqual(one.offsets.groupIds(), ['from the commit'])
+  assert.equal(one.offsets.groupIds().length, 2)
+  one.deletionMs = START_MS
+  one.run(one.pass())
+  assert.deepEqual(one.offsets.groupIds(), [])
 })
 
 /** `removed` lists the partitions whose offsets expire, and then the group. */

@@ -4,7 +4,7 @@
  * what remains to be checked.
  */
 
-import { DAY_MS, type DeletionTime, deletionMsOf } from '@ottla/base/time'
+import { type AgeEvidence, DAY_MS, type DeletionTime, deletionMsOf } from '@ottla/base/time'
 import type { ImageChange, MetadataImage } from '@ottla/metadata'
 import type { CoordinatorEvent, EventPartition } from '../runtime/events.ts'
 import { type CoordinatorRecord, type Step, step, type TimerStart, together } from '../runtime/state-machine.ts'
@@ -30,8 +30,8 @@ export interface CleanupOptions {
   readonly offsets: GroupOffsets
   readonly retentionMs: (groupId: string) => number
   readonly checkIntervalMs: () => number
-  /** See `deletionMs` of `@ottla/base/time`. Default: the time of the step. */
-  readonly deletionMs?: (() => number) | undefined
+  /** See `DeletionTime`. */
+  readonly evidence?: (() => AgeEvidence | undefined) | undefined
   /** Default: offsets expire after the retention. */
   readonly dormancy?: Dormancy | undefined
   /** Returns the step that removes an empty group and cancels its timers. */
@@ -71,8 +71,8 @@ export class Cleanup {
   }
 
   isDormant(group: AnyGroup, nowMs: number): boolean {
-    const { offsets, retentionMs, deletionMs } = this.#options
-    return offsets.isDormant(group, { nowMs, deletionMs: deletionMs?.(), retentionMs: retentionMs(group.groupId) })
+    const { offsets, retentionMs, evidence } = this.#options
+    return offsets.isDormant(group, { nowMs, evidence: evidence?.(), retentionMs: retentionMs(group.groupId) })
   }
 
   /**
@@ -109,7 +109,7 @@ export class Cleanup {
   #continuePass(nowMs: number): Step {
     const tombstones = new TombstoneBatch()
     const ends: Step[] = []
-    const time = { nowMs, deletionMs: this.#options.deletionMs?.() }
+    const time = { nowMs, evidence: this.#options.evidence?.() }
     for (let seen = 0; seen < GROUPS_PER_SLICE && this.#unseen.length > 0 && !tombstones.isFull; seen++) {
       const group = this.#options.groups.get(this.#unseen.pop()!)
       if (group === undefined) continue

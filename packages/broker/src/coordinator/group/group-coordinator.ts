@@ -4,7 +4,7 @@
  */
 
 import { type LimitUse, type Random, randomUuid, SampledLimit } from '@ottla/base'
-import { type Clock, deletionMs } from '@ottla/base/time'
+import type { Clock } from '@ottla/base/time'
 import { codecOf } from '@ottla/protocol/records'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import type { CoordinatorEvent } from '../runtime/events.ts'
@@ -81,7 +81,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
           initializeShares,
           staleRequests,
           dormancy,
-          deletionMs: () => deletionMs(parts.clock),
+          evidence: () => parts.clock.evidence?.(),
         }),
       settings: () => ({
         commitTimeoutMs: config().int('offsets.commit.timeout.ms'),

@@ -10,6 +10,7 @@
  * never replaced, because it has state besides its members.
  */
 
+import type { AgeEvidence } from '@ottla/base/time'
 import type { ImageChange } from '@ottla/metadata'
 import { errorCode, ProtocolError } from '@ottla/protocol'
 import {
@@ -99,7 +100,7 @@ export interface GroupMachineOptions {
   readonly environment: MachineEnvironment
   readonly expiryCheckIntervalMs: () => number
   /** See `CleanupOptions`. */
-  readonly deletionMs?: () => number
+  readonly evidence?: () => AgeEvidence | undefined
   readonly dormancy?: Dormancy
   /** Asks the share coordinator to initialize share-partition states for a share group. */
   readonly initializeShares: (initialization: Initialization) => void
@@ -136,7 +137,7 @@ export class GroupMachine implements Machine {
       removal,
       retentionMs: (groupId) => environment.settings(groupId).offsetsRetentionMs,
       checkIntervalMs: options.expiryCheckIntervalMs,
-      deletionMs: options.deletionMs,
+      evidence: options.evidence,
       dormancy: options.dormancy,
     })
   }

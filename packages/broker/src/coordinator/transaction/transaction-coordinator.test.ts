@@ -108,11 +108,11 @@ test('a transactional id outlasts a jump of the clock until the deletion time fo
   await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
   const trustedMs = time.wallMs()
   const checkIntervalMs = 3_600_000
-  Object.assign(time, { deletionMs: () => trustedMs })
+  Object.assign(time, { evidence: () => ({ witnessed: [{ fromMs: 0, toMs: trustedMs }] }) })
   time.jumpWall(30 * DAY_MS)
   await time.run(checkIntervalMs)
   assert.equal(await stateOf(), 'Empty')
-  Object.assign(time, { deletionMs: undefined })
+  Object.assign(time, { evidence: undefined })
   await time.run(checkIntervalMs)
   assert.equal(await stateOf(), undefined)
 })

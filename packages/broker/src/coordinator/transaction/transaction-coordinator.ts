@@ -5,7 +5,6 @@
  *
  * Methods resolve when the state that the response reflects is replicated. They reject with ProtocolError.
  */
-import { deletionMs } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
@@ -77,7 +76,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     super({
       ...options,
       topicName: TRANSACTION_TOPIC,
-      makeMachine: () => new TransactionMachine({ settings, onPrepared, probes, deletionMs: () => deletionMs(clock) }),
+      makeMachine: () => new TransactionMachine({ settings, onPrepared, probes, evidence: () => clock.evidence?.() }),
       settings: () => ({ commitTimeoutMs: COMMIT_TIMEOUT_MS, codec: 'none', appendsUnderMinIsr: false }),
     })
     this.#options = options

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import type { AgeEvidence } from '@ottla/base/time'
 import { type Step, step, type Ticket } from '../runtime/state-machine.ts'
 import type { ProducerIdAndEpoch } from './decisions.ts'
 import {
@@ -22,14 +23,14 @@ class Fixture {
   readonly prepared: Transaction[] = []
   readonly log: Step['records'][number][] = []
   readonly timers = new Map<string, Step['timers'][number]>()
-  deletionMs: (() => number) | undefined
+  evidence: AgeEvidence | undefined
   machine = this.#newMachine()
   nowMs = 0
 
   #newMachine(): TransactionMachine {
     return new TransactionMachine({
       settings: () => SETTINGS,
-      ...(this.deletionMs && { deletionMs: this.deletionMs }),
+      evidence: () => this.evidence,
       onPrepared: (transaction) => this.prepared.push(transaction),
     })
   }
@@ -432,7 +433,7 @@ test('a transactional id ages by the deletion time', () => {
     { state: 'Empty', updatedMs },
     { transactionalId: 'older', state: 'Empty', updatedMs: updatedMs - 1 },
   )
-  fixture.deletionMs = () => NOW_MS - 1
+  fixture.evidence = { witnessed: [{ fromMs: 0, toMs: NOW_MS - 1 }] }
   fixture.failOver()
   fixture.fire('expired')
   assert.deepEqual([...fixture.machine.transactions.keys()], ['app'])

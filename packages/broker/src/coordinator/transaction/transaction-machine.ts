@@ -13,7 +13,7 @@
 
 import { assert } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
-import { deletionMsOf } from '@ottla/base/time'
+import { type AgeEvidence, deletionMsOf } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { unrecordedNext } from '../../legacy/unrecorded-transactions.ts'
 import type { CoordinatorEvent, EventSender } from '../runtime/events.ts'
@@ -67,8 +67,8 @@ export interface TransactionSettings {
 
 export interface TransactionMachineOptions extends WithProbes {
   readonly settings: () => TransactionSettings
-  /** See `deletionMs` of `@ottla/base/time`. Default: the time of the step. */
-  readonly deletionMs?: () => number
+  /** See `DeletionTime`. */
+  readonly evidence?: () => AgeEvidence | undefined
   /**
    * Called when the decision to end the transaction is replicated, to start the delivery of its markers. May be called
    * again while the markers are being sent.
@@ -335,7 +335,7 @@ export class TransactionMachine implements Machine {
   }
 
   #removeExpired(nowMs: number): Step {
-    const time = { nowMs, deletionMs: this.#options.deletionMs?.() }
+    const time = { nowMs, evidence: this.#options.evidence?.() }
     const { expirationMs } = this.#options.settings()
     const records = new StepRecords()
     for (const transaction of this.#transactions.values()) {

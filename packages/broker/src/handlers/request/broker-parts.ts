@@ -12,6 +12,7 @@ import type { ProtocolError } from '@ottla/protocol'
 import type { ClientActivity } from '../../clients/client-activity.ts'
 import type { EventHistory } from '../../clients/event-history.ts'
 import type { OutOfRangeReports } from '../../clients/out-of-range.ts'
+import type { ClockReport } from '../../cluster/clock/deletion-clock.ts'
 import type { AlterConfig, ControllerClient, Outcome } from '../../cluster/commands/controller-client.ts'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { ElectionOutlook } from '../../cluster/controller/leader-election-plans.ts'
@@ -128,8 +129,8 @@ export interface AlterListenersOptions {
 }
 
 export interface CheckedClock {
-  /** Returns the time to report to another broker that asks. */
-  readonly report: () => number
+  /** Returns what to report to another broker that asks. */
+  readonly report: () => ClockReport
   /** See `DeletionClock.trust`. */
   readonly trust: () => Promise<{ readonly timeMs: number; readonly isTrusted: boolean }>
 }

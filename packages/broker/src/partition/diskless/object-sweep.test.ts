@@ -94,7 +94,7 @@ const ROUNDS: [rule: string, before: (w: World) => unknown, during: (w: World) =
   ['keeps other objects until they are three days old', (w) => w.time.jumpWall(-1), nothing, 'previous removed'],
   [
     'ages them by the deletion time',
-    (w) => Object.assign(w.time, { deletionMs: () => w.time.wallMs() - 1 }),
+    (w) => Object.assign(w.time, { evidence: () => ({ witnessed: [{ fromMs: 0, toMs: w.time.wallMs() - 1 }] }) }),
     nothing,
     'previous removed',
   ],

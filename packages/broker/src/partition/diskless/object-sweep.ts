@@ -23,7 +23,7 @@ import { assert } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { hasFailed } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
-import { type Clock, deletionMs } from '@ottla/base/time'
+import { type Clock, deletionMsOf, deletionTime } from '@ottla/base/time'
 import { isDiskless } from '@ottla/config'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import { writerPrefix } from '@ottla/storage'
@@ -293,7 +293,8 @@ export class ObjectSweep {
       round.waiting.has(key) ? 0 : (this.#overdue.get(key) ?? own!).belowNumber
     const retained = own === null ? [] : writer()!.stillReferenced(mergedBelow)
     const quarantineMs = probes?.knob('diskless.quarantine-ms') ?? QUARANTINE_MS
-    const aged = others.filter(({ modifiedMs }) => deletionMs(clock) - modifiedMs >= quarantineMs)
+    const time = deletionTime(clock)
+    const aged = others.filter(({ modifiedMs }) => deletionMsOf(modifiedMs, time) - modifiedMs >= quarantineMs)
     const gone = own === null ? aged : [allDeleted(own, retained), ...aged]
     const keysBelow = ({ id, belowNumber: number }: Below) =>
       this.#listing.keysBelow({ brokerId, writer: id, number }, id === own?.id ? retained : [])

@@ -21,7 +21,9 @@ import { BrokerConnection } from '@ottla/client/connection'
 import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
 import { LogOfflineError } from '@ottla/storage'
+import type { DeletionClock } from '../../cluster/clock/deletion-clock.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { type FetchOutcome, fetchOutcome, isNewTieredReplica, leaderRange } from './fetch-outcome.ts'
 import { type FollowedPartition, OutOfSpaceError } from './followed-partition.ts'
@@ -41,6 +43,8 @@ export interface ReplicaFetcherOptions extends FollowedSetOptions, WithProbes {
    * Called when the leader's address has refused two consecutive connections, which indicates that the leader is down.
    */
   readonly onRefused: (leaderId: number) => void
+  /** Absent if the broker's clock is not checked. */
+  readonly compareClocks?: DeletionClock['compareWith'] | undefined
   readonly network: Network
   readonly timers: Timers
   readonly random: Random
@@ -564,7 +568,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (this.#connection !== null && !this.#connection.isClosed) return this.#connection
     const address = this.#options.address()
     if (address === undefined) throw new Error(`Broker ${this.#options.leaderId} has no inter-broker listener`)
-    const { network, clock, timers, localBrokerId, leaderId } = this.#options
+    const { network, clock, timers, localBrokerId, leaderId, compareClocks } = this.#options
     this.#followed.session.reset()
     // The leader may have restarted with an older version.
     this.#followed.stopFetchingAhead()
@@ -579,10 +583,21 @@ export class ReplicaFetcher implements AsyncDisposable {
       frameMemory: (bytes) => this.#memoryFor(bytes),
       connectTimeoutMs: Math.min(CONNECT_MS_MAX, this.#options.settings().socketTimeoutMs),
     })
+    if (compareClocks) await compareClocks(leaderId, () => this.#leaderClock(this.#connection!))
     // Exclude the bytes of the connection handshake from the liveness check, because they do not show that the leader
     // serves fetches.
     this.#receivedBytes = this.#connection.receivedBytes
     return this.#connection
+  }
+
+  async #leaderClock(connection: BrokerConnection): Promise<ResponseOf<typeof DescribeClock>> {
+    const response = await connection.request(
+      DescribeClock,
+      {},
+      { timeoutMs: this.#options.settings().socketTimeoutMs },
+    )
+    if (response.errorCode !== 0) throw new Error(`Cannot read the leader's clock: ${errorName(response.errorCode)}`)
+    return response
   }
 
   /** Closes the connection and backs off. Any fetch that was in flight is retried on the next connection. */

@@ -522,7 +522,7 @@ test('min.compaction.lag.ms and tombstones age by the deletion time, but the wal
   await fixture.write('t', ['a='])
   await fixture.write('young', ['a=1', 'a=2'])
   const kept = async (key: string, deletionMs: number) => {
-    Object.assign(fixture.time, { deletionMs: () => NOW_MS + deletionMs })
+    Object.assign(fixture.time, { evidence: () => ({ witnessed: [{ fromMs: 0, toMs: NOW_MS + deletionMs }] }) })
     await fixture.write('t', [`${key}=1`])
     await fixture.until(fixture.cleaner.clean())
     fixture.time.jumpWall(7_200_000)

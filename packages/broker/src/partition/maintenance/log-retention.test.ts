@@ -388,7 +388,27 @@ test('a segment whose time is still unknown after a read is left to the next che
   assert.deepEqual([reads, log.logStartOffset], [1, 0])
 })
 
-test('while the clock is in doubt, segments and producers age by the deletion time', async () => {
+test('retention that is behind the clock is reported once, until it has caught up', async () => {
+  const w = await filled({ hours: [0, 0] })
+  const { time, logger } = w.one
+  const lines = () => logger.lines.filter(({ fields }) => fields['task'] === 'retention-behind')
+  Object.assign(time, { evidence: () => ({ witnessed: [{ fromMs: 0, toMs: NOW_MS }] }) })
+  await w.check()
+  assert.deepEqual(lines(), [])
+  time.jumpWall(25 * 3_600_000)
+  await w.check()
+  await w.check()
+  assert.equal(w.partition.logStartOffset, 0)
+  Object.assign(time, { evidence: undefined })
+  await w.check()
+  assert.deepEqual(
+    lines().map(({ level }) => level),
+    ['warn', 'info'],
+  )
+  assert.match(lines()[0]!.message, /behind the clock in t, because .* "ottla broker trust-clock"/)
+})
+
+test('segments and producers age only by witnessed time', async () => {
   const w = await filled({ hours: [2, 0] })
   const { time } = w.one
   await w.one.append(w.partition, { producerId: 7, baseSequence: 0 })
@@ -397,7 +417,7 @@ test('while the clock is in doubt, segments and producers age by the deletion ti
     [NOW_MS, [1, 1]],
     [time.wallMs(), [3, 0]],
   ] as const) {
-    Object.assign(time, { deletionMs: () => deletionMs })
+    Object.assign(time, { evidence: () => ({ witnessed: [{ fromMs: 0, toMs: deletionMs }] }) })
     await w.check()
     assert.deepEqual([w.partition.logStartOffset, w.partition.log.producers.count], expected)
   }

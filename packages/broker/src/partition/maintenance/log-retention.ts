@@ -45,6 +45,7 @@ import { localRetentionRules } from './local-retention-rules.ts'
 const CHECKING_MAX = 4
 /** The maximum number of log messages per retention check. One additional message reports how many were suppressed. */
 const LINES_PER_CHECK_MAX = 100
+const TOPICS_NAMED_MAX = 3
 
 const ONLY_BELOW_START: RetentionRules = { deletes: false, retentionMs: -1, retentionBytes: -1 }
 
@@ -133,6 +134,8 @@ export class LogRetention implements AsyncDisposable {
   #isStopped = false
   /** The partitions for which a future timestamp has been logged, with the base offset of the affected segment. */
   readonly #loggedTimestamps = new WeakMap<Partition, number>()
+  /** The topics that `#logBehind` has named last. */
+  #behind = ''
   #moves: Move[] = []
   #storelessLoggedMs = Number.NEGATIVE_INFINITY
 
@@ -233,6 +236,24 @@ export class LogRetention implements AsyncDisposable {
     const all = Array.from(held, (one) => ({ ...one, belowOffset: null, sinceMs }))
     this.#logStoreless(all.filter(isStoreless))
     await Promise.all(Array.from(Map.groupBy(all, queueOf), ([queue, checks]) => this.#enqueue(queue, checks)))
+    this.#logBehind()
+  }
+
+  #logBehind(): void {
+    const { held, logger } = this.#options
+    const behind = Array.from(held()).filter(({ partition }) => partition.isRetentionBehind)
+    const topics = [...new Set(behind.map(({ partition }) => partition.topicName))].sort()
+    const more = topics.length > TOPICS_NAMED_MAX ? [`and ${topics.length - TOPICS_NAMED_MAX} more`] : []
+    const named = [...topics.slice(0, TOPICS_NAMED_MAX), ...more].join(', ')
+    if (named === this.#behind) return
+    this.#behind = named
+    const task = taskFields('retention-behind')
+    if (named === '') logger.info('Retention is no longer behind the clock', { event: 'retention.caught-up', ...task })
+    else
+      logger.warn(
+        `Retention is behind the clock in ${named}, because time in which no broker was running does not count. The records expire later by themselves. To delete them now, check the clocks, and run "ottla broker trust-clock"`,
+        { event: 'retention.behind', ...task, partitions: behind.length },
+      )
   }
 
   #logStoreless([first, ...more]: readonly Check[]): void {
@@ -339,7 +360,7 @@ export class LogRetention implements AsyncDisposable {
     const appliesLimits = belowOffset === null && (await partition.mayDelete(sinceMs))
     const { log } = partition
     for (let queried = -1; log.changes.canShrink;) {
-      const { nowMs, deletionMs } = deletionTime(this.#options.clock)
+      const { nowMs, evidence } = deletionTime(this.#options.clock)
       const hasRemote = partition.tiering.isEnabled && partition.tiering.remote !== null
       const segments = hasRemote ? datedByClosing(log.retainedSegments, nowMs) : log.retainedSegments
       const { logEndOffset, highWatermark } = partition
@@ -349,9 +370,10 @@ export class LogRetention implements AsyncDisposable {
       const now = { segments, logStartOffset, logEndOffset, highWatermark, canRoll }
       const rules = appliesLimits ? localRetentionRules(partition) : ONLY_BELOW_START
       // Only uploaded segments are deleted from a tiered log. That loses nothing, so it needs no trust in the clock.
-      const time = hasRemote ? { nowMs } : { nowMs, deletionMs, monotonicMs: this.#options.clock.monotonicMs() }
+      const time = hasRemote ? { nowMs } : { nowMs, evidence }
       const result = decideRetention(now, rules, time)
       if (result.kind === 'decided') {
+        if (appliesLimits && !(hasRemote && partition.isLeader)) partition.isRetentionBehind = result.isBehind
         return result.deletions.length === 0
           ? null
           : { ...result, rules: limitsOf(partition), truncations: log.truncations }

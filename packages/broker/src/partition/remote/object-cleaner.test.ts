@@ -231,7 +231,9 @@ test('an unlisted object is deleted at an age of three days, even if the leader 
     [7, 73, 2],
     [8, 73, 0],
   ] as const) {
-    Object.assign(fixture.time, { deletionMs: () => fixture.time.wallMs() - doubtedHours * 3_600_000 })
+    Object.assign(fixture.time, {
+      evidence: () => ({ witnessed: [{ fromMs: 0, toMs: fixture.time.wallMs() - doubtedHours * 3_600_000 }] }),
+    })
     fixture.time.jumpWall(modifiedMs + hours * 3_600_000 - fixture.time.wallMs())
     Object.assign(remote.partition, { leaderEpoch })
     await run()

@@ -12,7 +12,7 @@
 
 import { assert } from '@ottla/base'
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
-import { deletionMs } from '@ottla/base/time'
+import { deletionTime } from '@ottla/base/time'
 import { parseObjectName, type RemoteSegment, segmentsFrom } from '@ottla/storage/remote'
 import { type OrphanFate, orphanFate, rejectedSegments } from './orphan-fate.ts'
 import { partitionFields } from './remote-errors.ts'
@@ -197,7 +197,7 @@ export class ObjectCleaner {
       inheritedStartOffset,
       recordedEndOffset,
       rejected,
-      nowMs: deletionMs(parts.clock),
+      ...deletionTime(parts.clock),
       unlistedMsMax: parts.probes?.knob('remote.orphan-scan-interval-ms') ?? UNLISTED_MS_MAX,
     })
   }

@@ -3,9 +3,10 @@
  * the objects.
  */
 import type { ObjectEntry } from '@ottla/base/objects'
+import { type DeletionTime, deletionMsOf } from '@ottla/base/time'
 import { parseObjectName, rejectedFrom, segmentInName } from '@ottla/storage/remote'
 
-export interface OrphanFacts {
+export interface OrphanFacts extends DeletionTime {
   /** `remote.storage.enable` */
   readonly isTiered: boolean
   readonly retentionMs: number
@@ -17,7 +18,6 @@ export interface OrphanFacts {
   readonly recordedEndOffset: number
   /** See `rejectedSegments`. */
   readonly rejected: ReadonlySet<string>
-  readonly nowMs: number
   /** The age, by the store's modification time, at which an unlisted object is deleted. */
   readonly unlistedMsMax: number
 }
@@ -28,7 +28,8 @@ export type OrphanFate = 'deleted' | 'aged' | 'kept'
 /** `key` is the name of an object that a leader has written. */
 export function orphanFate(object: Pick<ObjectEntry, 'key' | 'modifiedMs'>, facts: OrphanFacts): OrphanFate {
   if (isDeleted(object.key, facts)) return 'deleted'
-  return mayAge(object.key, facts) && facts.nowMs - object.modifiedMs >= facts.unlistedMsMax ? 'aged' : 'kept'
+  const ageMs = deletionMsOf(object.modifiedMs, facts) - object.modifiedMs
+  return mayAge(object.key, facts) && ageMs >= facts.unlistedMsMax ? 'aged' : 'kept'
 }
 
 /**
@@ -48,11 +49,12 @@ export function rejectedSegments(names: readonly string[]): ReadonlySet<string> 
  * records.
  */
 function isDeleted(name: string, facts: OrphanFacts): boolean {
-  const { isTiered, retentionMs, logStartOffset, inheritedStartOffset, nowMs } = facts
+  const { isTiered, retentionMs, logStartOffset, inheritedStartOffset } = facts
   if (!isTiered || parseObjectName(name)!.kind === 'chapter') return true
   const segment = segmentInName(name)
   if (segment === null || segment.endOffset > logStartOffset) return false
-  const isExpired = retentionMs >= 0 && nowMs - segment.retentionTimeMs > retentionMs
+  const ageMs = deletionMsOf(segment.retentionTimeMs, facts) - segment.retentionTimeMs
+  const isExpired = retentionMs >= 0 && ageMs > retentionMs
   // The inherited start offset may come from a rebuild, and so does not prove a deletion.
   return isExpired || segment.endOffset > inheritedStartOffset
 }

@@ -31,6 +31,7 @@ export interface TieredPartition {
   readonly isLeader: boolean
   readonly highWatermark: number
   readonly lastStableOffset: number
+  isRetentionBehind: boolean
   /** The partition's start offset, in either tier. */
   readonly logStartOffset: number
   readonly rules: {

@@ -44,7 +44,6 @@ async function retain(given: Case): Promise<string[]> {
     Object.assign(Object.create({ retentionTimeMs: given.localTimes === undefined ? timeAt(endOf(at) - 1) : null }), {
       baseOffset,
       bytes: 10 * (endOf(at) - baseOffset),
-      unchangedSinceMs: 5000,
     }),
   )
   const retentionMs = expiredBelow === undefined ? -1 : NOW_MS - timeAt(expiredBelow)
@@ -81,7 +80,11 @@ async function retain(given: Case): Promise<string[]> {
     sizes: { ...one.sizes, log: 10 * (one.endOffset - (one.startOffset === 10 ? 0 : one.startOffset)) },
   }))
   const parts = {
-    clock: { wallMs: () => NOW_MS + (given.jumpMs ?? 0), deletionMs: () => NOW_MS, monotonicMs: () => 5000 },
+    clock: {
+      wallMs: () => NOW_MS + (given.jumpMs ?? 0),
+      evidence: () => ({ witnessed: [{ fromMs: 0, toMs: NOW_MS }] }),
+      monotonicMs: () => 5000,
+    },
     advanceLogStart: (_: unknown, offset: number) => step(`start at ${offset}`),
   }
   const leads = (epoch: number): boolean => epoch === partition.leaderEpoch

@@ -20,8 +20,7 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
     const { segments, localFrom, copied } = allSegments(remote)
     const { logStartOffset, highWatermark } = partition
     const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
-    const time = { ...deletionTime(parts.clock), monotonicMs: parts.clock.monotonicMs() }
-    const verdict = decideRetention(now, rulesOf(remote), time)
+    const verdict = decideRetention(now, rulesOf(remote), deletionTime(parts.clock))
     if (verdict.kind === 'unknown time') {
       // Records were appended to the segment in the meantime.
       if (verdict.segment === lookedUp) return
@@ -29,6 +28,7 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
       await log.learnRetentionTime(lookedUp - localFrom)
       continue
     }
+    partition.isRetentionBehind = verdict.isBehind
     // The records in a gap are newer than the segment before it, and their objects may exist. They expire with the
     // segment after it.
     const endOf = (deletions: readonly Deletion[]): number => {
@@ -77,18 +77,15 @@ function allSegments(remote: RemoteLog): {
   const firstOwn = own.findIndex((_, at) => (own[at + 1]?.baseOffset ?? Number.POSITIVE_INFINITY) > copiedEnd)
   const localOnly: RetainedSegment[] = own.slice(firstOwn)
   const first = localOnly[0]!
-  // All uploaded records were appended before the last record of this segment.
-  const { unchangedSinceMs = Number.POSITIVE_INFINITY } = first
   const uploaded = copied.map(({ baseOffset, startOffset, endOffset, sizes, retentionTimeMs }) => ({
     baseOffset: startOffset,
     bytes: bytesFrom(startOffset, { baseOffset, endOffset, bytes: sizes.log }),
     retentionTimeMs,
-    unchangedSinceMs,
   }))
   if (first.baseOffset < copiedEnd) {
     const endOffset = localOnly[1]?.baseOffset ?? log.logEndOffset
     const bytes = bytesFrom(copiedEnd, { baseOffset: first.baseOffset, endOffset, bytes: first.bytes })
-    localOnly[0] = { baseOffset: copiedEnd, bytes, retentionTimeMs: first.retentionTimeMs, unchangedSinceMs }
+    localOnly[0] = { baseOffset: copiedEnd, bytes, retentionTimeMs: first.retentionTimeMs }
   }
   return { segments: [...uploaded, ...localOnly], localFrom: uploaded.length - firstOwn, copied }
 }

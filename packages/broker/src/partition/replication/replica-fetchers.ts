@@ -20,7 +20,7 @@ const UNRESPONSIVE_CHECKS = 8
 
 type Ports = Pick<ReplicaFetcherOptions, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'quota' | 'probes'>
 
-export interface ReplicaFetchersOptions extends Ports {
+export interface ReplicaFetchersOptions extends Ports, Pick<ReplicaFetcherOptions, 'compareClocks'> {
   readonly brokerId: number
   readonly session: BrokerSession
   readonly image: () => MetadataImage
@@ -95,6 +95,7 @@ export class ReplicaFetchers implements AsyncDisposable {
     const { brokerId, session, image, config, onRefused, network, clock, timers, random, logger, quota } = this.#options
     const fetcher = new ReplicaFetcher({
       probes: this.#options.probes,
+      compareClocks: this.#options.compareClocks,
       network,
       clock,
       timers,

@@ -36,6 +36,7 @@ export interface ClusterPorts {
   readonly confirm: () => Promise<boolean>
   readonly imageFreshness: PartitionPorts['imageFreshness']
   readonly controller: Pick<ControllerClient, 'alterPartitions' | 'reportFailedLogs'>
+  readonly compareClocks?: ReplicaFetchersOptions['compareClocks']
   /** Called when the broker's address refuses connections. */
   readonly onRefused: (brokerId: number) => void
   /** Called repeatedly while the leader has not responded for about one session timeout. */
@@ -186,6 +187,7 @@ interface DeadFollowerWatchOptions {
   readonly all: () => Iterable<Partition>
   /** The broker's inter-broker address; undefined while it is unknown. */
   readonly address: (brokerId: number) => { readonly host: string; readonly port: number } | undefined
+  readonly compareClocks?: ReplicaFetchersOptions['compareClocks']
   /** Called when the broker's address refuses connections. */
   readonly onRefused: (brokerId: number) => void
   readonly network: Network

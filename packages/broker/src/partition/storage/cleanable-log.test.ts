@@ -13,7 +13,10 @@ test('min.compaction.lag.ms counts from the newest record of a segment, up to th
   for (const hours of [0, 1, 2, 3]) fixture.append(log, { timestampsMs: [startMs + hours * HOUR_MS] })
   await fixture.finished(log.whenSynced())
   const belowOffsetAt = async (wallHours: number, deletionHours: number) => {
-    const time = { nowMs: startMs + wallHours * HOUR_MS, deletionMs: startMs + deletionHours * HOUR_MS }
+    const time = {
+      nowMs: startMs + wallHours * HOUR_MS,
+      evidence: { witnessed: [{ fromMs: 0, toMs: startMs + deletionHours * HOUR_MS }] },
+    }
     const cleanable = cleanableLog(log, { rules: RULES, checkpoint: 0, lastStableOffset: 4, ...time })
     return (await fixture.finished(cleanable))?.belowOffset
   }

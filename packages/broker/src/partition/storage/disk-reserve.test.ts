@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import type { Clock } from '@ottla/base/time'
 import { errorName } from '@ottla/protocol'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
@@ -13,12 +12,9 @@ import type { LogDirectory } from './log-directories.ts'
 
 const MEBIBYTE = 1024 * 1024
 
-function reserveOn(space: { totalBytes: number; usableBytes: number }, configured = -1, clock: Clock = new FakeTime()) {
+function reserveOn(space: { totalBytes: number; usableBytes: number }, configured = -1) {
   const logger = new MemoryLogger()
-  const reserve = new DiskReserve(
-    { path: '/data', space: () => space },
-    { configuredBytes: () => configured, clock, logger },
-  )
+  const reserve = new DiskReserve({ path: '/data', space: () => space }, { configuredBytes: () => configured, logger })
   reserve.measure()
   return { reserve, logger, events: () => logger.lines.map(({ fields }) => fields.event) }
 }
@@ -174,7 +170,7 @@ test('all directories are measured every second until disposal, and any low one 
   const spaces = [5000, 5000].map((usableBytes) => ({ totalBytes: 10_000, usableBytes }))
   const directories = spaces.map((space) => ({ path: '/data', space: () => space }) as LogDirectory)
   let reports = 0
-  const options = { directories, configuredBytes: () => 1000, clock: time, timers: time, logger: new MemoryLogger() }
+  const options = { directories, configuredBytes: () => 1000, timers: time, logger: new MemoryLogger() }
   new DiskReserves({ ...options, onLow: assert.fail })[Symbol.dispose]()
   const reserves = new DiskReserves({ ...options, onLow: () => void reports++ })
   reserves.start()
@@ -208,12 +204,3 @@ for (const [topicName, produced, replicated] of [
     assert.deepEqual([partition.logEndOffset, partition.followerRole.isOutOfSpace], [replicated, replicated === 0])
   })
 }
-
-test('the message of a full disk names the command that ends a doubt of the clock, if there is one', () => {
-  const areNamed = [0, 1].map((doubtedMs) => {
-    const clock = { wallMs: () => 5000, monotonicMs: () => 0, deletionMs: () => 5000 - doubtedMs }
-    const { logger } = reserveOn({ totalBytes: 10_000, usableBytes: 0 }, 1000, clock)
-    return logger.lines[0]!.message.includes('run "ottla broker trust-clock"')
-  })
-  assert.deepEqual(areNamed, [false, true])
-})

@@ -15,7 +15,7 @@
  * reserve between two measurements.
  */
 import type { Logger } from '@ottla/base/logging'
-import { type Clock, deletionTime, type Timer, type Timers } from '@ottla/base/time'
+import type { Timer, Timers } from '@ottla/base/time'
 import type { LogDirectory } from './log-directories.ts'
 
 const MEBIBYTE = 1024 * 1024
@@ -29,8 +29,6 @@ const FOLLOWERS_STOP_AT = 1 / 2
 const RESUME_AT = 5 / 4
 const MEASURED_EVERY = 1 / 16
 const INTERVAL_MS = 1000
-const CLOCK_ADVICE =
-  '. Some expired records may be retained because the broker doubts its clock. If the clock is right, run "ottla broker trust-clock"'
 
 export const BELOW_RESERVE_MESSAGE =
   "The broker's disk is almost full (log.disk.reserve.bytes). Records are accepted again when space has been freed"
@@ -41,7 +39,6 @@ export interface DiskReservesOptions {
   readonly configuredBytes: () => number
   /** Called every second while a directory is below its reserve. */
   readonly onLow: () => void
-  readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
 }
@@ -75,7 +72,7 @@ export class DiskReserves implements Disposable {
 
 export class DiskReserve {
   readonly #directory: Pick<LogDirectory, 'path' | 'space'>
-  readonly #options: Pick<DiskReservesOptions, 'configuredBytes' | 'clock' | 'logger'>
+  readonly #options: Pick<DiskReservesOptions, 'configuredBytes' | 'logger'>
   #bytes = 0
   /** The free space at the last measurement, minus the bytes admitted since. */
   #freeBytes = Number.POSITIVE_INFINITY
@@ -86,7 +83,7 @@ export class DiskReserve {
 
   constructor(
     directory: Pick<LogDirectory, 'path' | 'space'>,
-    options: Pick<DiskReservesOptions, 'configuredBytes' | 'clock' | 'logger'>,
+    options: Pick<DiskReservesOptions, 'configuredBytes' | 'logger'>,
   ) {
     this.#directory = directory
     this.#options = options
@@ -147,9 +144,8 @@ export class DiskReserve {
     if (isLow === this.#isLow) return
     this.#isLow = isLow
     if (isLow) {
-      const { nowMs, deletionMs } = deletionTime(this.#options.clock)
       this.#options.logger.error(
-        `The disk of a log directory is almost full, so its partitions reject producers with KAFKA_STORAGE_ERROR, unless an in-sync replica with space takes over. Consumers are not affected. Delete topics or records, lower retention, or add capacity; producers are accepted again automatically${deletionMs < nowMs ? CLOCK_ADVICE : ''}`,
+        'The disk of a log directory is almost full, so its partitions reject producers with KAFKA_STORAGE_ERROR, unless an in-sync replica with space takes over. Consumers are not affected. Delete topics or records, lower retention, or add capacity; producers are accepted again automatically',
         { event: 'log-directory.below-reserve', ...this.#fields, resumesAtBytes: Math.ceil(this.#bytes * RESUME_AT) },
       )
       return

@@ -8,7 +8,8 @@
  * | `.kafka_cleanshutdown` | JSON {"version":0,"brokerEpoch":N}; exists from a clean shutdown to the next start   |
  * | `.ottla_boot`          | JSON {"brokerEpoch":N,"bootId":"…"} of the last process that used the directory;     |
  * |                        | never fsynced, because it is meaningless after a reboot                              |
- * | `.ottla_clock`         | see cluster/clock/deletion-clock.ts                                                  |
+ * | `.ottla_clock`         | see cluster/clock/clock-files.ts                                                     |
+ * | `.ottla_uptime`        | see cluster/clock/clock-files.ts                                                     |
  * | `.ottla_generation`    | JSON {"generation":N}: see cluster/membership/data-generations.ts. Replaced          |
  * |                        | atomically and durably; a missing or corrupt file is read as 0                       |
  * | `.ottla-probe`         | written and removed to test whether a failed directory works again                   |
