@@ -6,13 +6,14 @@ import {
   createPartitions,
   createTopics,
   deleteRecords,
+  deleteTopics,
   describeTopics,
   incrementalAlterConfigs,
 } from '@ottla/client/admin'
 import { commitOnce, GroupConsumer, ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { offsetsOf, onTwoBrokers, SECOND, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
-import { errorCode } from '@ottla/protocol'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
@@ -117,6 +118,13 @@ function describedAs({ faults }: TwoBrokers, change: (group: never) => object): 
   })
 }
 
+function failSettings({ faults }: TwoBrokers, error: ErrorName): void {
+  faults.on(DescribeConfigs, async (_, send) => {
+    const { results } = await send()
+    return { results: results.map((result) => ({ ...result, errorCode: errorCode(error), configs: [] })) }
+  })
+}
+
 const rebalancing = ({ members }: { members: object[] }) => ({
   groupState: 'PreparingRebalance',
   protocolData: '',
@@ -133,7 +141,7 @@ const WAITED = /^3 waited$/
 const NEEDED = /^2 ORDER_NEEDED .*use KEEP.*use IGNORE/s
 const timedOut = (text: string): RegExp => new RegExp(`^2 ORDER_TIMED_OUT .*"a": ${text}$`)
 const STOPPED = ', but is not reading: start it, or delete its offsets'
-const UNKNOWN_STATE = /^2 GROWTH_REFUSED .*"g" may be a stream application/
+const UNKNOWN_STATE = /^2 GROWTH_REFUSED .*the group "g" may be a stream application/
 
 type Prepare = (cluster: TwoBrokers, stack: AsyncDisposableStack) => Promise<unknown>
 
@@ -187,6 +195,16 @@ const CASES: [name: string, Prepare, none: RegExp, keep: RegExp][] = [
     (one, stack) => joinClassic(one, stack, ['b', 'a']),
     NEEDED,
     timedOut('group "g" has a lag of 8, and no commit in partition 0, 1'),
+  ],
+  [
+    'a member subscribes by a pattern, beside a stopped group',
+    async ({ client, commit }, stack) => {
+      await commit('f', 'a0=4 a1=3')
+      const options = { group: 'g', pattern: 'a|b', autoCommit: false, from: 'beginning' } as const
+      await stack.use(await GroupConsumer.join(client, options)).ready()
+    },
+    NEEDED,
+    timedOut(`group "f" has a lag of 1${STOPPED}; group "g" has a lag of 8, and no commit in partition 0, 1`),
   ],
   [
     'a running group has left the topic',
@@ -335,15 +353,7 @@ const REFUSALS: [name: string, Prepare, RegExp][] = [
     (one) => one.deny('describeConfigs topic a'),
     /^2 GROWTH_DENIED .*DescribeConfigs/,
   ],
-  [
-    'Kafka hides its settings',
-    async ({ faults }) =>
-      faults.on(DescribeConfigs, async (_, send) => {
-        const denied = { errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED'), configs: [] }
-        return { results: (await send()).results.map((result) => ({ ...result, ...denied })) }
-      }),
-    /^2 GROWTH_DENIED .*DescribeConfigs/,
-  ],
+  ['Kafka hides its settings', async (one) => failSettings(one, 'TOPIC_AUTHORIZATION_FAILED'), /^2 GROWTH_DENIED /],
   [
     'a stopped group has a changelog of its size',
     (one) => one.fill('g-counts-changelog').then(() => one.commit('g', 'a0=4 a1=4')),
@@ -361,6 +371,7 @@ const REFUSALS: [name: string, Prepare, RegExp][] = [
     `Kafka Streams reads ${inputs} into a changelog`,
     async (one, stack) => {
       await one.fill('g-counts-changelog')
+      await one.commit('f', 'a0=0')
       await joinClassic(one, stack, inputs.split(' ')).then(() => describedAs(one, () => ({ protocolData: 'stream' })))
     },
     inputs === 'a' ? /^2 GROWTH_REFUSED .*application "g" keeps state.*under a new id/s : UNKNOWN_STATE,
@@ -446,6 +457,9 @@ const EVENTS: [name: string, (cluster: TwoBrokers) => Promise<unknown>, RegExp][
     async ({ faults }) => faults.before(CreatePartitions, async () => faults.reject(ListOffsets)),
     /^3 ORDER_NOT_KEPT .*could not be read/,
   ],
+  ['the settings are unavailable', async (one) => failSettings(one, 'NOT_CONTROLLER'), timedOut('.*NOT_CONTROLLER.*')],
+  ['the settings are invalid', async (one) => failSettings(one, 'INVALID_REQUEST'), /^2 (?!ORDER).*INVALID_REQUEST/],
+  ['the topic is deleted', ({ client }) => deleteTopics(client, ['a']), /^0 (?!ORDER).*UNKNOWN_TOPIC_OR_PARTITION/],
   ['the response is lost', async ({ faults }) => faults.loseResponse(CreatePartitions), WAITED],
   [
     'another command wins the race',

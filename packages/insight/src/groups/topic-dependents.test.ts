@@ -3,13 +3,14 @@ import { test } from 'node:test'
 import { formats, TypedTopic } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
+import { onTwoBrokers, SECOND } from '@ottla/client/testing/two-brokers.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
 import { StreamsApp } from '@ottla/streams'
 import { COUNTS, RuntimeFixture, WORDS } from '@ottla/streams/testing/runtime-fixture.ts'
 import { ClusterMemory } from '../cluster-memory.ts'
 import type { GroupAccess } from './group-lag.ts'
+import { groupsOfTopic } from './groups-of-topic.ts'
 import { dependentsOf } from './topic-dependents.ts'
 
 async function groupsOf(access: GroupAccess, topic: string): Promise<string> {
@@ -77,6 +78,18 @@ test(
 )
 
 test(
+  'a streams group that waits for its own input is not taken for a reader of other topics',
+  onTwoBrokers(async ({ client, time, faults, fill }) => {
+    await fill('a')
+    const group = { groupId: 'g', protocolType: 'streams', groupState: 'NotReady', groupType: 'streams' }
+    const members = [{ assignment: { activeTasks: [] } }]
+    faults.on(ListGroups, async (_, __, at) => ({ errorCode: 0, groups: at === SECOND ? [group] : [] }))
+    faults.on(StreamsGroupDescribe, async () => ({ groups: [{ ...group, errorCode: 0, topology: null, members }] }))
+    assert.equal(await groupsOf({ client, memory: new ClusterMemory(time) }, 'a'), '')
+  }),
+)
+
+test(
   'a group that hides one of its topics is a dependent if it has offsets, and unchecked if it has none',
   onTwoBrokers(async ({ client, time, fill, commit, join, deny }) => {
     await fill('a', 'b')
@@ -86,6 +99,7 @@ test(
     await deny('read topic b')
     const access = { client, memory: new ClusterMemory(time) }
     assert.equal(await groupsOf(access, 'a'), 'old consumer true false, new not-authorized')
+    assert.deepEqual(await groupsOfTopic(access, 'a'), [{ name: 'old', lag: null }])
   }),
 )
 

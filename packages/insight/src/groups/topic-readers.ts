@@ -68,7 +68,7 @@ async function readerOf(client: Client, listing: GroupListing, topic: string) {
   )
   // A classic group shows neither subscriptions nor assignments while it rebalances.
   const isOpaque =
-    error !== null || members.some(({ assignment, subscription }) => assignment.length === 0 && !subscription)
+    error !== null || (description?.type === 'classic' && members.some(({ subscription }) => !subscription))
   if (subscribes || offsets.length > 0) return { listing, description, offsets, isRunning: subscribes || isOpaque }
   if (!isOpaque || all.length > 0) return null
   return error === null ? ('rebalancing' as const) : ('not-authorized' as const)
