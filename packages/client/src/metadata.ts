@@ -56,7 +56,7 @@ export interface MetadataOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly activeTime: ActiveTime
-  /** The metadata age, in ms, after which it is refreshed in the background. Default: 300,000. */
+  /** The metadata age, in ms, after which it is refreshed. Default: 300,000. */
   readonly ageMsMax?: number
   /** Called when a topic that was missing or not cached is reported with its partitions. */
   readonly onFound?: (name: string) => void
@@ -111,6 +111,8 @@ export class Metadata {
   readonly #disposing = new AbortController()
   #refreshing: Promise<void> | null = null
   #refreshedMs = Number.NEGATIVE_INFINITY
+  /** When the oldest cached topic was reported, in monotonic ms. A failed refresh does not change this. */
+  #learnedMs: number | null = null
   #clusterId: string | null = null
   #controllerId = -1
 
@@ -131,6 +133,12 @@ export class Metadata {
   /** When the last refresh of all topics ended, in monotonic ms. */
   get refreshedMs(): number {
     return this.#refreshedMs
+  }
+
+  /** Whether a cached topic is older than the maximum age, so that it may have gained partitions long ago. */
+  get isExpired(): boolean {
+    const ageMsMax = Math.max(this.#ageMsMax, REFRESH_INTERVAL_MS)
+    return this.#learnedMs !== null && this.#clock.monotonicMs() - this.#learnedMs > ageMsMax
   }
 
   /** The cluster id. Null before the first response, or if the brokers do not report one. */
@@ -259,6 +267,7 @@ export class Metadata {
     try {
       if (this.#topics.size > 0) await this.lookUp([...this.#topics.keys()], options)
       else await this.#learn(await this.#request([], options), options)
+      this.#learnedMs = this.#topics.size > 0 ? this.#clock.monotonicMs() : null
     } finally {
       this.#refreshedMs = this.#clock.monotonicMs()
     }
@@ -380,6 +389,7 @@ export class Metadata {
     if (known === undefined && this.#topics.size >= TOPICS_MAX) {
       throw new OverloadError(`Cannot use topic "${name}": this client has reached its limit of ${TOPICS_MAX} topics`)
     }
+    this.#learnedMs ??= this.#clock.monotonicMs()
     this.#unconfirmedIds.delete(name)
     if (next.error !== GONE) this.#goneMs.delete(name)
     else if (!this.#goneMs.has(name)) this.#goneMs.set(name, this.#clock.monotonicMs())

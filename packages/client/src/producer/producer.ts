@@ -2,7 +2,7 @@
  * The producer's public API: sends, transactions, and backpressure while the buffer is full. Records are batched by
  * record-accumulator.ts and sent by sender.ts.
  *
- * Records of one topic are accepted in call order, even while the topic's metadata is missing or the buffer is full.
+ * Records of one topic are accepted in call order, even while the topic's metadata is missing or expired, or the buffer is full.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -378,10 +378,13 @@ export class Producer {
     const call = { records, delivery, taken: 0, sinceMs: null, hasRefreshed: false }
     const waiting = this.#waiting.get(name)
     const isFirst = waiting === undefined || waiting.isEmpty
-    const isReady = isFirst && this.#client.metadata.topic(name)?.error === 'NONE'
-    if (isReady && this.#accumulator.append(name, call) === null) return
+    const { metadata } = this.#client
+    const isKnown = isFirst && metadata.topic(name)?.error === 'NONE'
+    // While there are batches, the sender refreshes the metadata in the background.
+    const isExpired = isKnown && this.#accumulator.bufferedBytes === 0 && metadata.isExpired
+    if (isKnown && !isExpired && this.#accumulator.append(name, call) === null) return
     const sends = waiting ?? this.#newWaitingSends(name)
-    sends.add(call)
+    sends.add(call, { isExpired })
   }
 
   #newWaitingSends(topic: string): WaitingSends {

@@ -5,6 +5,7 @@ import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
+import { partitionForKey } from '@ottla/protocol/records'
 import { FakeBroker, FakeLog, fakeCluster, metadataResponse, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
@@ -232,4 +233,43 @@ test('sendBatch rejects with TypeError if the records are not an array', async (
   await settled(time, producer.send('t', { value: 'a' }))
   const sending = producer.sendBatch('t', new Set([{ value: 'b' }]) as never)
   await settled(time, assert.rejects(sending, { name: 'TypeError', message: /an array of records/ }))
+})
+
+const KEYED = Array.from({ length: 10 }, (_, i) => ({ key: `key ${i}`, value: `${i}` }))
+
+test('an idle producer refreshes expired metadata before it chooses a partition, and keeps the order of its calls', async () => {
+  const { time, producer, state, logs } = await fixture()
+  await settled(time, producer.send('t', { value: 'first' }))
+  state.partitions = 2
+  await time.run(301_000)
+  await settled(time, Promise.all(KEYED.map((record) => producer.send('t', record))), 200)
+  const of = (partition: number) =>
+    KEYED.filter(({ key }) => partitionForKey(Buffer.from(key), 2) === partition).map(({ value }) => value)
+  assert.ok(of(1).length > 0)
+  assert.deepEqual([logs[0]!.values, logs[1]!.values], [['first', ...of(0)], of(1)])
+})
+
+test('metadata stays expired if its refresh fails, so a send after an outage uses the added partitions', async () => {
+  const { time, client, producer, state, logs, network, restart } = await fixture()
+  await settled(time, producer.send('t', { value: 'first' }))
+  state.partitions = 2
+  network.crash('broker')
+  await time.run(301_000)
+  await settled(time, assert.rejects(client.metadata.refresh()), 60_000)
+  const sending = producer.sendBatch('t', KEYED)
+  await time.run(5000)
+  await restart()
+  await settled(time, sending, 60_000)
+  assert.ok(logs[1]!.values.length > 0)
+})
+
+test('a burst that waits for expired metadata may fill the buffer before it counts against waitingSendsMax', async () => {
+  const { time, producer, logs } = await fixture({ waitingSendsMax: 2, bufferBytesMax: 10_000 })
+  await settled(time, producer.send('t', { value: 'first' }))
+  await time.run(301_000)
+  const sends = Array.from({ length: 14 }, () => producer.send('t', { value: 'x'.repeat(1000) }))
+  const outcomes = await settled(time, Promise.allSettled(sends), 1000)
+  const names = outcomes.map((one) => (one.status === 'fulfilled' ? 'stored' : one.reason.name))
+  assert.deepEqual(names, [...Array(12).fill('stored'), 'OverloadError', 'OverloadError'])
+  assert.equal(logs[0]!.values.length, 13)
 })

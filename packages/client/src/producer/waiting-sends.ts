@@ -1,10 +1,11 @@
 /**
- * Queues the calls for one topic whose records cannot be accepted yet, because the topic's metadata is missing or the
- * buffer is full. Their records are accepted in call order. A call that waits longer than `deliveryTimeoutMs` fails.
+ * Queues the calls for one topic whose records cannot be accepted yet, because the topic's metadata is missing or
+ * expired, or the buffer is full. Their records are accepted in call order. A call that waits longer than `deliveryTimeoutMs` fails.
  */
 import { asError, BoundedQueue } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
+import { BATCH_OVERHEAD } from '@ottla/protocol/records'
 import type { Client } from '../client.ts'
 import { DeliveryTimeoutError, OverloadError } from '../errors.ts'
 import { topicError } from '../metadata.ts'
@@ -40,6 +41,8 @@ export class WaitingSends {
   readonly #options: WaitingSendsOptions
   readonly #calls: BoundedQueue<WaitingCall>
   #isDraining = false
+  /** The calls that wait only for a refresh. The buffer would have taken them, so they do not count as waiting. */
+  #refreshing: { count: number; bytes: number } | null = null
   /** The last error of the topic lookup. */
   #lastError: Error | null = null
   /** Fires when the oldest call times out. */
@@ -47,7 +50,8 @@ export class WaitingSends {
 
   constructor(options: WaitingSendsOptions) {
     this.#options = options
-    this.#calls = new BoundedQueue({ lengthMax: options.settings.waitingSendsMax })
+    // `add` enforces both limits, and a call takes at least one byte of the buffer.
+    this.#calls = new BoundedQueue({ lengthMax: options.settings.waitingSendsMax + options.settings.bufferBytesMax })
   }
 
   get isEmpty(): boolean {
@@ -60,14 +64,19 @@ export class WaitingSends {
   }
 
   /** Queues the call with copies of its records. Throws OverloadError if too many calls are waiting. */
-  add(call: SendCall): void {
-    const { topic, client, onBytes } = this.#options
+  add(call: SendCall, { isExpired }: { isExpired: boolean }): void {
+    const { topic, client, settings, onBytes } = this.#options
     const records = call.records.slice(call.taken).map(copyOf)
     const bytes = records.reduce((sum, record) => sum + sizeOf(record), 0)
-    if (!this.#calls.push({ ...call, records, taken: 0, sinceMs: client.activeTime.monotonicMs(), bytes })) {
-      const reason = `${this.#calls.lengthMax} calls are already queued: await earlier sends, or raise waitingSendsMax`
+    if (isExpired && !this.#isDraining) this.#refreshing = { count: 0, bytes: 0 }
+    if (this.#refreshing !== null && this.#refreshing.bytes < settings.bufferBytesMax) {
+      this.#refreshing.count++
+      this.#refreshing.bytes += bytes - records.length * BATCH_OVERHEAD
+    } else if (this.#calls.length - (this.#refreshing?.count ?? 0) >= settings.waitingSendsMax) {
+      const reason = `${settings.waitingSendsMax} calls are already queued: await earlier sends, or raise waitingSendsMax`
       throw new OverloadError(`Cannot send to "${topic}": ${reason}`)
     }
+    this.#calls.push({ ...call, records, taken: 0, sinceMs: client.activeTime.monotonicMs(), bytes })
     onBytes(bytes)
     this.#armTimer()
     if (!this.#isDraining) void this.#takeAll()
@@ -83,7 +92,8 @@ export class WaitingSends {
     const { topic, accumulator } = this.#options
     this.#isDraining = true
     try {
-      await this.#findTopic({ again: false })
+      await this.#findTopic({ again: this.#refreshing !== null })
+      this.#refreshing = null
       for (let call = this.#calls.peek(); call !== undefined; call = this.#calls.peek()) {
         const waitReason = accumulator.append(topic, call)
         if (waitReason === null) this.#shift()

@@ -60,7 +60,6 @@ export class Sends {
     { client, target }: { client: Client; target: Target },
   ): Promise<RecordMetadata[]> {
     try {
-      client.metadata.refreshIfOld()
       const all = topicMessages.length === 1 ? topicMessages : mergedByTopic(topicMessages)
       const known = all.map((one) => (this.#waiting.has(one.topic) ? undefined : knownTopic(client, one)))
       const write = (topics: readonly TopicMetadata[]) => this.#write(this.#unitsOf(all, topics), target)
@@ -105,8 +104,9 @@ export class Sends {
     const { retry, closing: signal } = this.#connection
     const options = { autoCreate: this.#createsTopics, timeoutMs: this.#createsTopics ? CREATION_MS_MAX : 0 }
     const find = async (): Promise<TopicMetadata> => {
+      if (client.metadata.isExpired) await client.metadata.refresh({ signal })
       // A topic that is known already lacks a partition, which may have been added.
-      if (client.metadata.topic(topic)?.error === 'NONE')
+      else if (client.metadata.topic(topic)?.error === 'NONE')
         await client.metadata.lookUp([topic], { autoCreate: false, signal })
       return await client.metadata.find(topic, options)
     }
@@ -182,7 +182,7 @@ function mergedByTopic(topicMessages: readonly TopicMessages[]): TopicMessages[]
 /** Returns the topic's cached metadata, if that has all the partitions that the messages name. */
 function knownTopic(client: Client, { topic, messages }: TopicMessages): TopicMetadata | undefined {
   const known = client.metadata.topic(topic)
-  const count = known?.error === 'NONE' ? known.partitions.length : 0
+  const count = known?.error === 'NONE' && !client.metadata.isExpired ? known.partitions.length : 0
   return count === 0 || messages.some(({ partition }) => (partition ?? 0) >= count) ? undefined : known
 }
 
