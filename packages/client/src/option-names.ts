@@ -79,6 +79,7 @@ const MEMBER = {
   group: true,
   topics: true,
   pattern: true,
+  matchedBy: false,
   autoCreateTopics: true,
   protocol: true,
   assignors: true,

@@ -6,13 +6,14 @@
  */
 import { isError, Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
-import type { Client } from '@ottla/client'
+import { type Client, Coordinator } from '@ottla/client'
 import {
   type ConsumerRecord,
   type ForEachOptions,
   type GroupConsumer,
   type GroupConsumerOptions,
   type GroupPartition,
+  GroupStart,
   messageOf,
 } from '@ottla/client/consumer'
 import { DisposedError } from '@ottla/client/errors'
@@ -195,14 +196,25 @@ export class KafkajsConsumer {
   async #run(options: RunOptions, signal: AbortSignal): Promise<void> {
     const { kafka, client } = this.#connected ?? notConnected()
     const topics = await this.#topicNames(kafka, client)
-    if (topics.length === 0 || this.#consumer !== null || signal.aborted) return
-    const { group } = this.#settings.consumer
+    if (this.#consumer !== null || signal.aborted) return
+    const { group, from = this.#from } = this.#settings.consumer
+    const matchedBy = this.#topics.filter((topic) => typeof topic !== 'string')
+    if (topics.length === 0) {
+      // There is nothing to join for, but the next start must know that the group has been waiting for these topics.
+      const start = new GroupStart(new Coordinator(client, group), {
+        isolation: 'read_committed',
+        isAutoCommitted: true,
+      })
+      if (from === 'end' && matchedBy.length > 0) await start.add({ topics, matchedBy }, { signal })
+      return
+    }
     const onGoing = (): void => this.#events.emit(CONSUMER_EVENTS.REBALANCING, { groupId: group })
     const joining: GroupConsumerOptions = {
       from: this.#from,
       ...commitOptions(options),
       ...this.#settings.consumer,
       topics,
+      matchedBy,
       onAssigned: () => this.#onJoined(group),
       onRevoked: onGoing,
       onLost: onGoing,

@@ -149,24 +149,29 @@ test('a stop commits the message that a handler finishes, and not the one at whi
     )
   }))
 
-test('a regular expression reads all of a topic that is created while its group is stopped', (t) =>
-  runApplication(async (application) => {
-    const { kafka, admin, connection } = await fixture(application)
-    const read = async (): Promise<string[]> => {
-      const consumer = new KafkajsConsumer(connection, { consumer: { group: 'p' }, forEach: {}, createsTopics: false })
-      const topics: string[] = []
-      await consumer.connect()
-      await consumer.subscribe({ topic: /^[tu]$/ })
-      await consumer.run({ eachMessage: async ({ topic }) => void topics.push(topic) })
-      await application.time.sleep(5000)
-      await consumer.disconnect()
-      return topics
-    }
-    assert.deepEqual(await read(), [])
-    await admin.createTopics([{ name: 'u' }])
-    for (const topic of ['t', 'u']) await kafka.send(topic, { value: 'v' })
-    const topics = await read()
-    assert.ok(topics.includes('t'))
-    t.todo('A stopped group misses the first records of a topic that is created meanwhile')
-    assert.deepEqual(topics.toSorted(), ['t', 'u'])
-  }))
+for (const [topic, expected] of [
+  [/^[tu]$/, ['t', 'u']],
+  [/^u$/, ['u']],
+] as const)
+  test(`the regular expression ${topic} reads all of a topic that is created while its group is stopped`, () =>
+    runApplication(async (application) => {
+      const { kafka, admin, connection } = await fixture(application)
+      const read = async (): Promise<string[]> => {
+        const consumer = new KafkajsConsumer(connection, {
+          consumer: { group: 'p' },
+          forEach: {},
+          createsTopics: false,
+        })
+        const topics: string[] = []
+        await consumer.connect()
+        await consumer.subscribe({ topic })
+        await consumer.run({ eachMessage: async ({ topic }) => void topics.push(topic) })
+        await application.time.sleep(5000)
+        await consumer.disconnect()
+        return topics
+      }
+      assert.deepEqual(await read(), [])
+      await admin.createTopics([{ name: 'u' }])
+      for (const topic of ['t', 'u']) await kafka.send(topic, { value: 'v' })
+      assert.deepEqual((await read()).toSorted(), expected)
+    }))

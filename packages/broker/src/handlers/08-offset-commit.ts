@@ -32,8 +32,10 @@ export function offsetCommit(parts: Pick<BrokerParts, 'groups' | 'image'>): Serv
     const byId = context.apiVersion >= IDS_FROM
     const checked = checkTopics({ image: parts.image(), context, byId }, request.topics)
     const topics = permitted(checked)
-    if (topics.length === 0) return { topics: merged(checked, []) }
-    return commit(parts, context, { request: { ...request, topics }, checked })
+    // A pattern without the starts of all its topics would make their history new to the group.
+    const declared = checked.some(({ errors }) => errors.some((error) => error !== null)) ? [] : request.declared
+    if (topics.length === 0 && declared.length === 0) return { topics: merged(checked, []) }
+    return commit(parts, context, { request: { ...request, topics, declared }, checked })
   }
   return serve(OffsetCommit, handle, failedCommit, neverLogged)
 }

@@ -141,6 +141,7 @@ test('an OffsetFetch error response can be encoded in every version', () => {
     topics: [{ name: 'a', partitionIndexes: [3] }],
     groups: [group],
     requireStable: false,
+    storedOnly: false,
   }
   const { failedReply } = offsetFetch({} as never)
   assert.equal(failedReply(request, { code: -1, message: '', version: 1 }).topics![0]!.partitions[0]!.errorCode, -1)

@@ -13,6 +13,7 @@ import {
   type ResponseInputOf,
 } from '@ottla/protocol'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import { isPattern } from '../coordinator/group/first-subscriptions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import {
   type Failure,
@@ -79,7 +80,9 @@ async function fetchGroup(
   if (!context.authorize('describe', 'group', groupId)) return groupError(context, group, 'GROUP_AUTHORIZATION_FAILED')
   try {
     const fetch = group.topics === null ? fetchAll : fetchNamed
-    return await fetch(parts, context, { request, group })
+    const reply = await fetch(parts, context, { request, group })
+    const isVisible = ({ name }: { name: string }) => isPattern(name) || context.authorize('describe', 'topic', name)
+    return reply.subscriptions ? { ...reply, subscriptions: reply.subscriptions.filter(isVisible) } : reply
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
     // As in Kafka, return NOT_COORDINATOR, because older Java consumers treat COORDINATOR_NOT_AVAILABLE as fatal here.
@@ -95,10 +98,10 @@ async function fetchGroup(
 async function fetchAll(
   { groups, image }: Pick<BrokerParts, 'groups' | 'image'>,
   context: RequestContext,
-  { request: { requireStable }, group }: GroupFetch,
+  { request: { requireStable, storedOnly }, group }: GroupFetch,
 ): Promise<GroupReply> {
   const fetched = await groups.readLatest(group.groupId, (machine) =>
-    machine.fetchOffsets({ ...group, topics: null, requireStable }),
+    machine.fetchOffsets({ ...group, topics: null, requireStable, storedOnly }),
   )
   const visible = fetched.topics.filter(({ name }) => context.authorize('describe', 'topic', name ?? ''))
   if (context.apiVersion < IDS_FROM) return { ...fetched, topics: visible }
@@ -112,12 +115,12 @@ async function fetchAll(
 async function fetchNamed(
   { groups, image }: Pick<BrokerParts, 'groups' | 'image'>,
   context: RequestContext,
-  { request: { requireStable }, group }: GroupFetch,
+  { request: { requireStable, storedOnly }, group }: GroupFetch,
 ): Promise<GroupReply> {
   const checked = (group.topics ?? []).map((requested) => checkTopic(image(), context, requested))
   const topics = checked.filter(({ error }) => error === null).map(({ topic }) => topic)
   const fetched = await groups.readLatest(group.groupId, (machine) =>
-    machine.fetchOffsets({ ...group, topics, requireStable }),
+    machine.fetchOffsets({ ...group, topics, requireStable, storedOnly }),
   )
   if (fetched.errorCode !== errorCode('NONE')) return fetched
   const replies = fetched.topics.values()

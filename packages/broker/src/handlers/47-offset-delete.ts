@@ -33,8 +33,8 @@ async function remove(
   checked: readonly CheckedTopic<Request['topics'][number]>[],
 ): Promise<Response> {
   if (request.groupId === '') throw new ProtocolError('INVALID_GROUP_ID')
-  const reply = await groups.submit<DeleteReply>(request.groupId, (machine, ticket) =>
-    machine.deleteOffsets(request, ticket),
+  const reply = await groups.submit<DeleteReply>(request.groupId, (machine, ticket, nowMs) =>
+    machine.deleteOffsets(request, ticket, nowMs),
   )
   if (reply.errorCode !== NONE) return { errorCode: reply.errorCode, topics: [] }
   return { errorCode: NONE, topics: merged(checked, codesOf(reply)) }

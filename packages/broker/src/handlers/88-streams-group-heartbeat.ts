@@ -64,8 +64,8 @@ async function processHeartbeat(
 ): Promise<StreamsHeartbeatReply> {
   const { groupId } = request
   const caller = callerOf(context)
-  const { reply, missingTopics } = await groups.submit<StreamsHeartbeatOutcome>(groupId, (machine, ticket) =>
-    machine.streamsHeartbeat({ request, caller, ticket }, handleHeartbeat),
+  const { reply, missingTopics } = await groups.submit<StreamsHeartbeatOutcome>(groupId, (machine, ticket, nowMs) =>
+    machine.streamsHeartbeat({ request, caller, ticket }, handleHeartbeat, nowMs),
   )
   if (missingTopics.length === 0) return reply
   const retryMs = 2 * groups.settings(groupId).streams.heartbeatIntervalMs

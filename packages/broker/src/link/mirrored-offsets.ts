@@ -117,7 +117,7 @@ export class MirroredOffsets {
     const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
     const theirs = (await committedIn(there, bounds)).filter((row) => ends.has(partitionKey(row)))
     if (theirs.length === 0) return
-    const rows = await committedIn(here, bounds)
+    const rows = await committedIn(here, { ...bounds, storedOnly: true })
     const ours = new Map(rows.map((row) => [partitionKey(row), row.offset]))
     if (marks.has(groupId, null)) {
       // The group was deleted in this cluster, so the link resumes copying its offsets from the source.
@@ -191,8 +191,11 @@ export class MirroredOffsets {
   }
 }
 
-export async function committedIn(coordinator: Coordinator, bounds: Bounds): Promise<CommittedOffset[]> {
-  const call = { partitions: null, identity: null, ...bounds }
+export async function committedIn(
+  coordinator: Coordinator,
+  { storedOnly = false, ...bounds }: Bounds & { storedOnly?: boolean },
+): Promise<CommittedOffset[]> {
+  const call = { partitions: null, identity: null, storedOnly, ...bounds }
   return await retryRequest(coordinator.client, async () => await fetchOnce(coordinator, call), { canRetry, ...bounds })
 }
 

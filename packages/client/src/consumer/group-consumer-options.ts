@@ -15,6 +15,8 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   readonly topics?: readonly string[]
   /** A regular expression that must match the whole topic name. Internal topics are excluded. */
   readonly pattern?: string
+  /** The patterns by which the caller has found some of the `topics`. @internal */
+  readonly matchedBy?: readonly RegExp[]
   /**
    * Lets the broker create missing `topics` when the consumer subscribes, if the broker's settings allow that. Default:
    * false.

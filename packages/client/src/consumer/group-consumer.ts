@@ -115,7 +115,7 @@ export class GroupConsumer {
     const { isolation = FETCH_DEFAULTS.isolation, autoCommit } = options
     const isAutoCommitted = autoCommit !== false
     const start = resetPolicyOf(options) === 'end' ? new GroupStart(coordinator, { isolation, isAutoCommitted }) : null
-    await start?.add(subscriptionOf(options), abort)
+    await start?.add({ ...subscriptionOf(options), matchedBy: options.matchedBy ?? [] }, abort)
     const blockingRecords = new BlockingRecords(group)
     return new GroupConsumer({ client, coordinator, options, protocol, start, blockingRecords })
   }

@@ -128,16 +128,53 @@ test('a topic that is created under a running consumer is read from its beginnin
   })
 })
 
-test('a topic that is created while its group is stopped is read from its beginning', (t) =>
+const AWAITING: Partial<GroupConsumerOptions>[] = [
+  { topics: ['t', 'u'] },
+  { topics: ['u'] },
+  { topics: ['u'], autoCommit: false },
+  { topics: ['u'], protocol: 'classic' },
+  { pattern: 'u.*' },
+  { pattern: 'u.*', autoCommit: false, protocol: 'classic' },
+]
+
+for (const options of AWAITING)
+  test(`${JSON.stringify(options)} reads all of a topic that is created or recreated during a stop of the group`, () =>
+    runApplication(async (application) => {
+      const { admin, send, read } = await setUp(application)
+      // The consumer is closed before it has joined, and its group then outlasts a cleanup.
+      await using first = application.open()
+      await (await first.consumer({ group: 'g', ...options })).close()
+      for (const value of ['created', 'recreated']) {
+        await application.time.sleep(620_000)
+        await admin.createTopics([{ name: 'u', partitions: 2 }])
+        await send('u', 1, value)
+        assert.deepEqual(await read(options), [value])
+        await admin.deleteTopics(['u'])
+      }
+    }))
+
+test('a changed subscription reads none of the history that it adds, and all of a topic that it has been waiting for', () =>
   runApplication(async (application) => {
-    const { admin, send, read } = await setUp(application)
-    await read({ topics: ['t', 'u'] })
-    await admin.createTopics([{ name: 'u' }])
-    await send('u', 0, 'a')
-    const values = await read({ topics: ['t', 'u'] })
-    t.todo('A stopped group misses the first records of a topic that is created meanwhile')
-    assert.deepEqual(values, ['a'])
+    const { admin, send, read } = await setUp(application, ['t', 'u', 'v'])
+    assert.deepEqual([await read(), await read({ pattern: '[tuw]' })], [[], []])
+    await admin.createTopics([{ name: 'w' }, { name: 'x' }])
+    for (const topic of ['w', 'x']) await send(topic, 0, topic)
+    assert.deepEqual(await read({ pattern: '[t-x]' }), ['w'])
   }))
+
+for (const protocol of ['classic', 'consumer'] as const)
+  test(`${protocol}: a pattern starts at the end of a topic whose offsets were deleted`, () =>
+    runApplication(async (application) => {
+      const { admin, send, read } = await setUp(application)
+      const options = { pattern: '[tu]', protocol }
+      await read(options)
+      await admin.createTopics([{ name: 'u' }])
+      await send('u', 0, 'a')
+      assert.deepEqual(await read(options), ['a'])
+      await admin.deleteGroupOffsets('g', { partitions: [{ topic: 'u', partition: 0 }] })
+      for (const topic of ['t', 'u']) await send(topic, 0, topic)
+      assert.deepEqual(await read(options), ['t'])
+    }))
 
 test('a group skips nothing that has arrived after its first start, and reads nothing from before it', async () => {
   await eachSeed({ file: import.meta.url, count: IS_NIGHTLY ? 200 : 8 }, (seed) =>

@@ -28,6 +28,11 @@ export const OffsetCommit = api(8, 'OffsetCommit', {
      * topics.
      */
     unlessSubscribed:          bool.tag(10_000, 8).default(false).ignorable(),
+    /**
+     * An Ottla extension: the topics, and the patterns after a slash, of a consumer that is about to join. The group
+     * keeps them like offsets, even if they have no partition yet.
+     */
+    declared:                  array(string).tag(10_001, 8).default([]).ignorable(),
   },
   response: {
     throttleTimeMs: int32.since(3).default(0).ignorable(),

@@ -20,6 +20,8 @@ export const OffsetFetch = api(9, 'OffsetFetch', {
       }).nullable(),
     }).since(8).default([]),
     requireStable: bool.since(7).default(false),
+    /** An Ottla extension: omit the implied offsets of new partitions, and return the group's `subscriptions` instead. */
+    storedOnly:    bool.tag(10_000, 8).default(false).ignorable(),
   },
   response: {
     throttleTimeMs: int32.since(3).default(0).ignorable(),
@@ -48,6 +50,13 @@ export const OffsetFetch = api(9, 'OffsetFetch', {
         }),
       }),
       errorCode: int16.default(0),
+      subscriptions: array({
+        /** A topic, or a pattern after a slash. */
+        name:              string,
+        /** How many of the topic's partitions existed at the first subscription, or −1 if its offsets were deleted. */
+        oldPartitionCount: int32,
+        isDeclared:        bool,
+      }).nullable().tag(10_000, 8).default(null).ignorable(),
     }).since(8).default([]),
   },
 })

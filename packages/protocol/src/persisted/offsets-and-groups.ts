@@ -4,7 +4,7 @@
  * tombstone.
  */
 import { data } from '../codec.ts'
-import { array, bytes, int32, int64, int64Saturating, string, uuid } from '../types.ts'
+import { array, bool, bytes, int32, int64, int64Saturating, string, uuid } from '../types.ts'
 
 const memberMetadata = {
   memberId:         string,
@@ -42,6 +42,27 @@ export const OffsetCommitValue = data('OffsetCommitValue', { versions: [0, 4], f
   commitTimestamp: int64Saturating,
   expireTimestamp: int64Saturating.since(1).until(1).default(-1).ignorable(),
   topicId:         uuid.tag(0, 4).ignorable(),
+})
+
+/**
+ * Ottla's own type, which Kafka and releases before 3.0.0 skip. `name` is a topic, or a pattern after a slash. See
+ * broker/src/coordinator/group/first-subscriptions.ts.
+ */
+export const FirstSubscriptionKey = data('FirstSubscriptionKey', { versions: [0, 0], type: 10_000 }, {
+  group: string,
+  name:  string,
+})
+
+export const FirstSubscriptionValue = data('FirstSubscriptionValue', { versions: [0, 0], flexible: 0, type: 10_000 }, {
+  /** The topic at the subscription, or the zero uuid and 0 if it did not exist. */
+  topicId:        uuid,
+  partitionCount: int32,
+  /** The revision of the metadata at the subscription. */
+  revision:       int64,
+  /** Whether the group had committed in a deleted topic of this name. */
+  hadOffsets:     bool,
+  isDeclared:     bool,
+  timestamp:      int64,
 })
 
 export const GroupMetadataKey = data('GroupMetadataKey', { versions: [0, 0], type: 2 }, { group: string })

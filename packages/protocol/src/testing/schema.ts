@@ -41,7 +41,7 @@ type Range = readonly [number, number]
 
 const NEVER: Range = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]
 const PRIMITIVES = new Set('bool int8 int16 uint16 int32 uint32 int64 float64 string bytes records uuid'.split(' '))
-/** The lowest tag of Ottla's own tagged fields. Kafka's readers skip those fields. */
+/** The lowest number of Ottla's own tagged fields and record types. Kafka's readers skip both. */
 const OWN_TAGS_MIN = 1000
 
 /** Renders each of Ottla's message definitions as lines of text, keyed by message name. */
@@ -50,7 +50,8 @@ export function linesOfTables(): ReadonlyMap<string, readonly string[]> {
     [{ ...api.request, versions: api.versions }, headOf(api)] as const,
     [{ ...api.response, versions: api.versions }, `key ${api.key}`] as const,
   ])
-  const stored = everyData.map((message) => [message, `key ${'type' in message ? message.type : -1}`] as const)
+  const ofKafka = everyData.filter((message) => !('type' in message && Number(message.type) >= OWN_TAGS_MIN))
+  const stored = ofKafka.map((message) => [message, `key ${'type' in message ? message.type : -1}`] as const)
   return new Map([...apis, ...stored].map(([message, head]) => [message.name, linesOfTable(message, head)]))
 }
 

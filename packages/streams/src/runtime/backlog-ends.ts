@@ -101,7 +101,7 @@ export class BacklogEnds {
   async #untilCommitted(topic: string, ends: Offsets): Promise<void> {
     const { signal } = this.#closing
     const partitions = partitionsOf(this.#host.layout, [topic])
-    const fetch = () => fetchOnce(this.#coordinator, { partitions, identity: null, signal })
+    const fetch = () => fetchOnce(this.#coordinator, { partitions, identity: null, storedOnly: true, signal })
     // A partition without records may never get a committed offset.
     const offsets = new Map(await this.#list(partitions, 'beginning'))
     for (let polls = 1; ; polls++) {

@@ -251,7 +251,8 @@ export class Instance implements RunningStreams {
     return new AssignedTasks(host, {
       backlogEnds: new BacklogEnds(this.#context, { layout, sourceEnds: this.#boundedRun?.sourceEnds, wake, fail }),
       activated: (task) => this.#activation.ensure(task),
-      fetchOffsets: (call) => fetchOnce(this.#membership.coordinator, { ...call, identity: this.#identity }),
+      fetchOffsets: (call) =>
+        fetchOnce(this.#membership.coordinator, { ...call, identity: this.#identity, storedOnly: true }),
       endOffsetOf: (topic, partition) => this.#boundedRun?.endOffsetOf(topic, partition),
       endsAtTransaction: (topic, partition) => this.#boundedRun?.isBlocked(topic, partition) === true,
       refusalOf: (topic, record) => this.#outputTimes.refusalOf(topic, record),

@@ -253,11 +253,12 @@ class Preparation {
       .flatMap(({ inputs }) => inputs)
       .filter((topic) => this.#topics.has(topic))
       .flatMap((topic) => Array.from({ length: counts.get(topic)! }, (_, partition) => ({ topic, partition })))
-    if ((await fetchOnce(coordinator, { partitions: null, identity: null, signal })).length > 0) return
+    if ((await fetchOnce(coordinator, { partitions: null, identity: null, storedOnly: true, signal })).length > 0)
+      return
     // The markers of the first commit may not be written yet. An offset fetch with a member identity waits for these
     // markers.
     const identity = { memberId: '', epoch: -1, groupInstanceId: null }
-    if ((await fetchOnce(coordinator, { partitions, identity, signal })).length > 0) return
+    if ((await fetchOnce(coordinator, { partitions, identity, storedOnly: true, signal })).length > 0) return
     const text =
       `The application has state, but the offsets of its group "${applicationId}" have expired or were deleted. ` +
       `Set the group's offsets to resume from, or ${resetAdvice(applicationId)}`

@@ -33,12 +33,13 @@ function apply(offsets: Offsets, one: Batch, endOffset: number): void {
 
 function fetchedOffsets(offsets: Offsets, groupId: string): unknown {
   const topics = ['t', 'u'].map((name) => ({ name, topicId: ZERO_UUID, partitionIndexes: [0, 1] }))
+  const mode = { requireStable: false, reading: offsets.reading(groupId, false) }
   const all = offsets
-    .fetchAll(groupId, topicIdOf, false)
+    .fetchAll(groupId, topicIdOf, mode)
     .flatMap(({ name, partitions }) =>
       partitions.map(({ partitionIndex, committedOffset }) => `${name}-${partitionIndex}=${committedOffset}`),
     )
-  return [offsets.fetch(groupId, topics, false), all.sort()]
+  return [offsets.fetch(groupId, topics, mode), all.sort()]
 }
 
 test('OffsetFetch returns exactly the offsets that are in the log below the high watermark', async () => {

@@ -10,6 +10,8 @@ import { DAY_MS } from '@ottla/base/time'
 /** The estimated memory of a group without members, and of one offset, without their strings. */
 const GROUP_BYTES = 2048
 const OFFSET_BYTES = 200
+/** The same for a first subscription, with its name. */
+const SUBSCRIPTION_BYTES = 400
 const GIBIBYTE = 1024 ** 3
 const DORMANT_BYTES_PER_GIBIBYTE = 32 * 1024 * 1024
 /** Dormant offsets also lengthen a coordinator's failover, so the budget does not grow beyond this. */
@@ -26,9 +28,18 @@ export function dayOf(timeMs: number): number {
   return Math.floor(timeMs / DAY_MS)
 }
 
+export interface OffsetsOwner {
+  readonly id: string
+  /** The number of its offsets. A first subscription to a topic without offsets counts as one. */
+  readonly offsets: number
+  readonly subscriptions?: number
+}
+
 /** The group's own memory is divided among its offsets. A character may take two bytes. */
-export function bytesOfOffset(metadata: string, group: { readonly id: string; readonly offsets: number }): number {
-  return OFFSET_BYTES + 2 * metadata.length + (GROUP_BYTES + 2 * group.id.length) / group.offsets
+export function bytesOfOffset(metadata: string, { id, offsets, subscriptions = 0 }: OffsetsOwner): number {
+  return (
+    OFFSET_BYTES + 2 * metadata.length + (GROUP_BYTES + 2 * id.length + subscriptions * SUBSCRIPTION_BYTES) / offsets
+  )
 }
 
 /** Returns the earliest day whose offsets fit into the budget together with all later ones; −∞ if all do. */

@@ -16,7 +16,7 @@ const DELETIONS: [
     'an empty group is deleted after its offsets',
     (fixture) => fixture.commit(),
     'NONE',
-    ['offsetCommit', 'groupMetadata'],
+    ['offsetCommit', 'firstSubscription', 'groupMetadata'],
   ],
   [
     'a group is deleted with the offsets of an open transaction',

@@ -6,6 +6,7 @@ import type { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
 import { respond, type Step, step, type Ticket, together } from '../runtime/state-machine.ts'
 import { type DescribedGroup, describeAbsentGroup } from './classic/describe-classic-group.ts'
 import type { DescribedConsumerGroup } from './consumer/describe-consumer-group.ts'
+import type { FirstSubscriptions } from './first-subscriptions.ts'
 import type { Group, ListedGroup } from './group.ts'
 import type { AnyGroup } from './groups-by-id.ts'
 import type { GroupOffsets } from './offsets-of-groups.ts'
@@ -79,13 +80,14 @@ export function undescribedGroup(
 interface DeletionContext {
   readonly groups: ReadonlyMap<string, AnyGroup>
   readonly offsets: GroupOffsets
+  readonly subscriptions: FirstSubscriptions
   /** Returns the step that writes the group's own tombstones and cancels its timers. */
   readonly removal: (group: AnyGroup) => Step
 }
 
 /** Deletes the group with all its offsets. */
 export function deleteGroup(
-  { groups, offsets, removal }: DeletionContext,
+  { groups, offsets, subscriptions, removal }: DeletionContext,
   groupId: string,
   ticket: Ticket<DeletedGroup>,
 ): Step {
@@ -93,7 +95,8 @@ export function deleteGroup(
   const error = deletionError(group)
   const responses = [respond(ticket, { groupId, errorCode: errorCode(error ?? 'NONE') })]
   if (group === undefined || error !== null) return step({ responses })
-  return together([step({ records: [...offsets.tombstones(groupId)], responses }), removal(group)])
+  const records = [...offsets.tombstones(groupId), ...subscriptions.tombstones(groupId)]
+  return together([step({ records, responses }), removal(group)])
 }
 
 function deletionError(group: Group | undefined): ErrorName | null {

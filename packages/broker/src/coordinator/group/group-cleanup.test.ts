@@ -5,6 +5,7 @@ import { emptyImage, type TopicImage } from '@ottla/metadata'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { type Step, step } from '../runtime/state-machine.ts'
 import { bytesOfOffset, dormantBytesMax, firstKeptDay } from './dormant-offsets.ts'
+import { FirstSubscriptions } from './first-subscriptions.ts'
 import type { OffsetAging } from './group.ts'
 import { Cleanup } from './group-cleanup.ts'
 import { groupTombstone } from './group-records.ts'
@@ -37,6 +38,7 @@ class Groups {
     evidence: () => ({ witnessed: [{ fromMs: 0, toMs: this.deletionMs }] }),
     groups: this.groups,
     offsets: this.offsets,
+    subscriptions: new FirstSubscriptions(this.offsets, () => emptyImage),
     retentionMs: () => this.retentionMs,
     checkIntervalMs: () => CHECK_INTERVAL_MS,
     removal: ({ groupId }) =>
@@ -215,7 +217,9 @@ test('the offsets of a deleted topic vanish at once, and are removed 500 at a ti
   const groups = new Groups()
   for (let group = 0; group < 600; group++) for (const partition of [0, 1]) groups.commit(`g${group}`, { partition })
   const fetched = () =>
-    groups.offsets.fetchAll('g0', () => ZERO_UUID, true).flatMap(({ partitions }) => partitions).length
+    groups.offsets
+      .fetchAll('g0', () => ZERO_UUID, { requireStable: true, reading: groups.offsets.reading('g0', true) })
+      .flatMap(({ partitions }) => partitions).length
   let next = groups.topicChanged('a', 'b')
   assert.deepEqual([groups.run(next), fetched()], [[0, 0], 0])
   groups.commit('g0')
@@ -252,7 +256,10 @@ test('offsets of a group without members expire based on commit time, and the gr
   const first = fixture.written(() => fixture.transcript.advance(CHECK_INTERVAL_MS))
   assert.deepEqual(
     first.map(({ type, key, value }) => [type, key, value]),
-    [['offsetCommit', { group: 'g', topic: 't', partition: 0 }, null]],
+    [
+      ['offsetCommit', { group: 'g', topic: 't', partition: 0 }, null],
+      ['firstSubscription', { group: 'g', name: 't' }, null],
+    ],
   )
   const rest = fixture.written(() => fixture.transcript.advance(WEEK_MS))
   assert.deepEqual(

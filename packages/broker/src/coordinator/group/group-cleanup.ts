@@ -1,7 +1,7 @@
 /**
- * Removes expired offsets, groups that have neither members nor offsets, and the offsets of deleted topics. The work is
- * done in slices, so that neither an event loop turn nor a batch grows with the number of groups. This file also tracks
- * what remains to be checked.
+ * Removes expired offsets and first subscriptions, groups that have nothing left, and the offsets of deleted topics. The
+ * work is done in slices, so that neither an event loop turn nor a batch grows with the number of groups. This file also
+ * tracks what remains to be checked.
  */
 
 import { type AgeEvidence, DAY_MS, type DeletionTime, deletionMsOf } from '@ottla/base/time'
@@ -10,9 +10,10 @@ import type { CoordinatorEvent, EventPartition } from '../runtime/events.ts'
 import { type CoordinatorRecord, type Step, step, type TimerStart, together } from '../runtime/state-machine.ts'
 import { STEP_BYTES_MAX, STEP_RECORDS_MAX } from '../runtime/step-records.ts'
 import { type BytesByDay, bytesOfOffset, dayOf } from './dormant-offsets.ts'
-import type { AnyGroup } from './groups-by-id.ts'
+import { type FirstSubscriptions, hasSubscribed, isPattern } from './first-subscriptions.ts'
+import { type AnyGroup, subscriptionOf } from './groups-by-id.ts'
 import type { CommittedOffset } from './offset-table.ts'
-import type { GroupOffsets } from './offsets-of-groups.ts'
+import { type GroupOffsets, overdueSinceMs } from './offsets-of-groups.ts'
 
 /** The number of groups to check in one event loop turn. With few offsets each, that takes about a millisecond. */
 const GROUPS_PER_SLICE = 500
@@ -28,6 +29,7 @@ const TOPICS_KEY = 'offsets/deleted-topics'
 export interface CleanupOptions {
   readonly groups: ReadonlyMap<string, AnyGroup>
   readonly offsets: GroupOffsets
+  readonly subscriptions: FirstSubscriptions
   readonly retentionMs: (groupId: string) => number
   readonly checkIntervalMs: () => number
   /** See `DeletionTime`. */
@@ -71,16 +73,31 @@ export class Cleanup {
   }
 
   isDormant(group: AnyGroup, nowMs: number): boolean {
-    const { offsets, retentionMs, evidence } = this.#options
-    return offsets.isDormant(group, { nowMs, evidence: evidence?.(), retentionMs: retentionMs(group.groupId) })
+    const { offsets, subscriptions, retentionMs, evidence } = this.#options
+    const { groupId } = group
+    const age = { nowMs, evidence: evidence?.(), retentionMs: retentionMs(groupId) }
+    if (offsets.committedBy(groupId) !== undefined) return offsets.isDormant(group, age)
+    const awaited = subscriptions.of(groupId)
+    const isOverdue = ({ timestamp }: { timestamp: number }): boolean => overdueSinceMs(group, timestamp, age) !== null
+    return group.isEmpty() && awaited.size > 0 && awaited.values().every(isOverdue)
   }
 
   /**
-   * Must be called once, when the state machine is loaded. Resumes the removal of deleted topics' offsets, and
-   * schedules the first pass.
+   * Must be called once, when the state machine is loaded. Schedules the first pass of each kind.
    */
   loaded(image: MetadataImage): Step {
-    return together([this.nextPass(), this.#options.offsets.loaded(image) ? this.#beginTopicsPass(0) : step()])
+    this.#options.offsets.loaded(image)
+    return together([this.nextPass(), this.reconcile()])
+  }
+
+  /**
+   * Starts a pass that removes the offsets of deleted topics, and stores the first subscriptions that a group lacks, as
+   * after an upgrade. It replaces any such pass in progress.
+   */
+  reconcile(afterMs = 0): Step {
+    const { groups, offsets, subscriptions } = this.#options
+    const all = () => [...new Set([...offsets.groupIds(), ...groups.keys(), ...subscriptions.groupIds()])].reverse()
+    return this.#topicsTimer(afterMs, (nowMs) => this.#reconcileSlice(all(), nowMs))
   }
 
   /** Schedules the next cleanup pass. Each pass schedules the next. */
@@ -97,7 +114,7 @@ export class Cleanup {
       ({ name, before, after }) => before !== undefined && after?.id !== before.id && offsets.hasTopic(name),
     )
     for (const { name } of gone) offsets.topicDeleted(name)
-    return gone.length === 0 ? step() : this.#beginTopicsPass(0)
+    return gone.length === 0 ? step() : this.reconcile()
   }
 
   #beginPass(nowMs: number): Step {
@@ -113,12 +130,10 @@ export class Cleanup {
     for (let seen = 0; seen < GROUPS_PER_SLICE && this.#unseen.length > 0 && !tombstones.isFull; seen++) {
       const group = this.#options.groups.get(this.#unseen.pop()!)
       if (group === undefined) continue
-      const isBare = this.#expire(group, tombstones, time)
+      const isGone = this.#expire(group, tombstones, time)
       // The group's remaining offsets are handled in the next slice.
       if (tombstones.isFull) this.#unseen.push(group.groupId)
-      // An empty share group is not removed: its progress is not stored as committed offsets, and must outlive its
-      // members.
-      else if (isBare && group.isEmpty() && group.kind !== 'share') {
+      else if (isGone) {
         const { records, ...end } = this.#options.removal(group)
         tombstones.takeAll(records)
         ends.push(step(end))
@@ -133,15 +148,20 @@ export class Cleanup {
     return step({ timers: [this.#expiryTimer(0, (nowMs) => this.#continuePass(nowMs))] })
   }
 
-  /** Adds tombstones for the group's expired offsets. Returns whether the group has no offsets left afterwards. */
+  /** Adds tombstones for what has expired of the group. Returns whether the group is to be removed. */
   #expire(group: AnyGroup, tombstones: TombstoneBatch, time: DeletionTime): boolean {
-    const { offsets, retentionMs, dormancy } = this.#options
+    const { offsets, subscriptions, retentionMs, dormancy } = this.#options
     const { groupId } = group
     const { firstKeptDay, bytes } = this.#pass
-    const owner = { id: groupId, offsets: offsets.countOf(groupId) }
+    const offsetCount = offsets.countOf(groupId)
+    const names = [...subscriptions.of(groupId).keys()]
+    const awaited = names.filter((name) =>
+      isPattern(name) ? offsetCount === 0 : !offsets.committedBy(groupId)?.has(name),
+    )
+    const owner = { id: groupId, offsets: offsetCount + awaited.length, subscriptions: names.length }
     const kept: [day: number, bytes: number][] = []
     let isEvicted = false
-    const keeps = ({ metadata }: CommittedOffset, sinceMs: number): boolean => {
+    const keeps = ({ metadata }: Pick<CommittedOffset, 'metadata'>, sinceMs: number): boolean => {
       if (firstKeptDay === null || this.#hasLeftTopics(group, time)) return false
       const fits = dayOf(sinceMs) >= firstKeptDay
       if (fits) kept.push([dayOf(sinceMs), bytesOfOffset(metadata, owner)])
@@ -158,11 +178,24 @@ export class Cleanup {
       }),
     )
     if (count > 0) tombstones.events.push({ cause: 'offsets-expired', name: groupId, partitions, timeoutMs })
+    const isBare = count === offsetCount && !offsets.hasOpenTransaction(groupId)
+    const expires = (timestampMs: number): boolean => {
+      const sinceMs = overdueSinceMs(group, timestampMs, { ...time, retentionMs: timeoutMs })
+      return sinceMs !== null && !keeps({ metadata: '' }, sinceMs)
+    }
+    const expired = subscriptions.expired(group, {
+      topics: new Set(partitions.map(({ topic }) => topic)),
+      isBare,
+      expires,
+    })
+    // An empty share group is not removed: its progress is not stored as committed offsets, and must outlive its members.
+    const isGone = isBare && group.isEmpty() && group.kind !== 'share' && !subscriptions.awaitsTopics(groupId, expired)
+    tombstones.take(isGone ? subscriptions.tombstones(groupId) : subscriptions.forget(groupId, expired))
     // With a full batch, the group is visited again.
     if (tombstones.isFull) return false
     for (const [day, more] of kept) bytes.set(day, (bytes.get(day) ?? 0) + more)
     if (isEvicted) dormancy!.evicted(groupId)
-    return count === owner.offsets && !offsets.hasOpenTransaction(groupId)
+    return isGone
   }
 
   /**
@@ -176,16 +209,11 @@ export class Cleanup {
     return deletionMsOf(sinceMs, time) - sinceMs >= DAY_MS
   }
 
-  /** Starts a pass over all groups that have offsets. It replaces any pass in progress. */
-  #beginTopicsPass(afterMs: number): Step {
-    return this.#topicsTimer(afterMs, () => this.#removeDeletedTopics(this.#options.offsets.groupIds().reverse()))
-  }
-
-  #removeDeletedTopics(unseen: string[]): Step {
+  #reconcileSlice(unseen: string[], nowMs: number): Step {
     const { offsets } = this.#options
     const tombstones = new TombstoneBatch()
     for (let seen = 0; seen < GROUPS_PER_SLICE && unseen.length > 0 && !tombstones.isFull; seen++) {
-      tombstones.take(offsets.tombstonesOfTopics(unseen.at(-1)!))
+      tombstones.take(this.#reconciled(unseen.at(-1)!, nowMs))
       if (!tombstones.isFull) unseen.pop()
     }
     const { records } = tombstones
@@ -194,11 +222,26 @@ export class Cleanup {
       offsets.forgetDeletedTopics()
       return step()
     }
-    const next = this.#topicsTimer(0, () => this.#removeDeletedTopics(unseen))
-    return { ...next, records, rejected: () => this.#beginTopicsPass(RETRY_MS) }
+    const next = this.#topicsTimer(0, (laterMs) => this.#reconcileSlice(unseen, laterMs))
+    return { ...next, records, rejected: () => this.reconcile(RETRY_MS) }
   }
 
-  #topicsTimer(afterMs: number, fire: () => Step): Step {
+  /** A later record replaces an earlier one for the same topic, so the order matters. */
+  *#reconciled(groupId: string, nowMs: number): Generator<CoordinatorRecord> {
+    const { groups, offsets, subscriptions } = this.#options
+    const group = groups.get(groupId)
+    // Before 3.0.0, a coordinator removes a group without its first subscriptions.
+    if (group === undefined) yield* subscriptions.tombstones(groupId)
+    else if (hasSubscribed(group)) {
+      const { topics, regexes = [] } = subscriptionOf(group)
+      const committed = offsets.committedBy(groupId)?.keys() ?? []
+      yield* subscriptions.subscribe(groupId, { topics: [...topics, ...committed], regexes }, nowMs)
+      yield* subscriptions.topicsDeleted(group)
+    }
+    yield* offsets.tombstonesOfTopics(groupId)
+  }
+
+  #topicsTimer(afterMs: number, fire: (nowMs: number) => Step): Step {
     return step({ timers: [{ key: TOPICS_KEY, afterMs, fire }] })
   }
 

@@ -70,7 +70,7 @@ test('deleting an empty group deletes its offsets first, and a non-empty group c
       'none: GROUP_ID_NOT_FOUND',
     ]),
   )
-  assert.deepEqual(types(written), ['-offsetCommit', '-offsetCommit', '-groupMetadata'])
+  assert.deepEqual(types(written), ['-offsetCommit', '-offsetCommit', '-firstSubscription', '-groupMetadata'])
   assert.equal(fixture.machine.groups.size, 2)
   fixture.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
   fixture.restart()

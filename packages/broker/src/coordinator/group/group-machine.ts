@@ -26,6 +26,7 @@ import {
   type TransactionEnd,
   together,
 } from '../runtime/state-machine.ts'
+import { STEP_RECORDS_MAX } from '../runtime/step-records.ts'
 import { NO_PARTITIONS, type TopicPartitions } from './assignors/topic-partitions.ts'
 import { ClassicGroup } from './classic/classic-group.ts'
 import { heartbeat } from './classic/classic-heartbeat.ts'
@@ -37,6 +38,7 @@ import {
   type SyncCall,
   syncRejection,
 } from './classic/classic-replies.ts'
+import { topicsIn } from './classic/classic-subscriptions.ts'
 import type { DescribedGroup } from './classic/describe-classic-group.ts'
 import { whenReplaced } from './classic/group-conversion.ts'
 import { createGroup, joinGroup } from './classic/join-group.ts'
@@ -47,6 +49,7 @@ import type { ConsumerHeartbeatCall } from './consumer/consumer-heartbeat.ts'
 import type { DescribedConsumerGroup } from './consumer/describe-consumer-group.ts'
 import { upgrade } from './consumer/upgrade-group.ts'
 import type { BytesByDay } from './dormant-offsets.ts'
+import { FirstSubscriptions, type Subscription } from './first-subscriptions.ts'
 import type { GroupEnvironment, ListedGroup, MachineEnvironment } from './group.ts'
 import {
   type DeletedGroup,
@@ -60,7 +63,7 @@ import {
 } from './group-admin.ts'
 import { Cleanup, type Dormancy } from './group-cleanup.ts'
 import { decodeGroupRecord } from './group-records.ts'
-import { type AnyGroup, Groups } from './groups-by-id.ts'
+import { type AnyGroup, Groups, subscriptionOf } from './groups-by-id.ts'
 import { withErrorResponse } from './member-checks.ts'
 import {
   type CommitCall,
@@ -74,7 +77,6 @@ import {
   fetchOffsets,
   type TransactionalCommitCall,
 } from './offset-requests.ts'
-import type { TopicOffsets } from './offset-table.ts'
 import { GroupOffsets } from './offsets-of-groups.ts'
 import type { DescribedShareGroup } from './share/describe-share-group.ts'
 import type { ShareGroup } from './share/share-group.ts'
@@ -84,7 +86,10 @@ import { StaleRequests } from './stale-requests.ts'
 import type { DescribedStreamsGroup } from './streams/describe-streams-group.ts'
 import type { HandleHeartbeat, StreamsContext } from './streams/streams-group-context.ts'
 import type { StreamsHeartbeatCall } from './streams/streams-heartbeat-request.ts'
+import { readersOf, topologyOf } from './streams/topology.ts'
 import { TopicWatch } from './topic-watch.ts'
+
+type TopicOffsets = ReadonlyMap<number, { readonly offset: number }>
 
 /** A group's offsets, as reported in metrics. */
 export interface GroupProgress {
@@ -116,6 +121,7 @@ export class GroupMachine implements Machine {
   readonly #watch: TopicWatch
   readonly #groups: Groups
   readonly #offsets = new GroupOffsets()
+  readonly #subscriptions = new FirstSubscriptions(this.#offsets, () => this.#environment.image())
   readonly #cleanup: Cleanup
   readonly #staleRequests: StaleRequests
 
@@ -134,6 +140,7 @@ export class GroupMachine implements Machine {
     this.#cleanup = new Cleanup({
       groups: this.#groups.all,
       offsets: this.#offsets,
+      subscriptions: this.#subscriptions,
       removal,
       retentionMs: (groupId) => environment.settings(groupId).offsetsRetentionMs,
       checkIntervalMs: options.expiryCheckIntervalMs,
@@ -151,9 +158,13 @@ export class GroupMachine implements Machine {
     return this.#offsets.count
   }
 
-  /** The group's committed offsets, by topic and partition. */
+  /** The group's committed and implied offsets, by topic and partition. */
   offsetsOf(groupId: string): ReadonlyMap<string, TopicOffsets> {
-    return this.#offsets.committedBy(groupId) ?? new Map()
+    const group = this.#groups.get(groupId)
+    const all = new Map<string, TopicOffsets>(this.#offsets.committedBy(groupId))
+    for (const [topic, indexes] of group === undefined ? [] : this.#subscriptions.newPartitions(group))
+      all.set(topic, new Map([...indexes.map((index) => [index, { offset: 0 }] as const), ...(all.get(topic) ?? [])]))
+    return all
   }
 
   get dormantBytes(): BytesByDay {
@@ -177,6 +188,10 @@ export class GroupMachine implements Machine {
   apply(record: CoordinatorRecord, origin: RecordOrigin): void {
     const decoded = decodeGroupRecord(record)
     if (decoded === null) return
+    if (decoded.type === 'firstSubscription') {
+      this.#offsets.awaitRecord(decoded.key.group, origin.endOffset)
+      return this.#subscriptions.apply(decoded)
+    }
     if (decoded.type !== 'offsetCommit') return this.#groups.apply(decoded, origin)
     this.#offsets.apply(decoded, origin)
     if (decoded.value !== null) this.#groups.keepForOffsets(decoded.key.group, origin.endOffset)
@@ -227,7 +242,10 @@ export class GroupMachine implements Machine {
     const { groupId, memberId } = request
     const group = this.#groups.get(groupId)
     if (group?.kind === 'classic') return joinGroup(group, call, nowMs)
-    if (group?.kind === 'consumer' && !group.isEmpty()) return group.join(call, nowMs)
+    if (group?.kind === 'consumer' && !group.isEmpty()) {
+      const topics = topicsIn(request.protocols[0]?.metadata ?? null) ?? []
+      return this.#withSubscription(group.join(call, nowMs), { groupId, topics }, nowMs)
+    }
     if (group?.kind === 'share' || group?.isEmpty() === false) {
       return replied(ticket, joinRejection(caller.apiVersion, 'INCONSISTENT_GROUP_PROTOCOL'))
     }
@@ -242,8 +260,10 @@ export class GroupMachine implements Machine {
    * other protocols.
    */
   sync(call: SyncCall, nowMs: number): Step {
-    const group = this.#groups.get(call.request.groupId)
-    if (group?.kind === 'classic') return syncGroup(group, call, nowMs)
+    const { groupId } = call.request
+    const group = this.#groups.get(groupId)
+    if (group?.kind === 'classic')
+      return this.#withSubscription(syncGroup(group, call, nowMs), { groupId, topics: [] }, nowMs)
     return group?.kind === 'consumer' ? group.sync(call) : replied(call.ticket, syncRejection('UNKNOWN_MEMBER_ID'))
   }
 
@@ -269,6 +289,14 @@ export class GroupMachine implements Machine {
    * replaced if it is empty, and upgraded if its members are consumers (KIP-848).
    */
   consumerHeartbeat(call: ConsumerHeartbeatCall, nowMs: number): Step {
+    const { groupId, memberEpoch, subscribedTopicNames, subscribedTopicRegex } = call.request
+    if (memberEpoch < 0) return this.#consumerHeartbeat(call, nowMs)
+    const regexes = subscribedTopicRegex ? [[subscribedTopicRegex, new Set<string>()] as const] : []
+    const requested = { groupId, topics: subscribedTopicNames ?? [], regexes }
+    return this.#withSubscription(this.#consumerHeartbeat(call, nowMs), requested, nowMs)
+  }
+
+  #consumerHeartbeat(call: ConsumerHeartbeatCall, nowMs: number): Step {
     const { groupId, memberEpoch } = call.request
     const group = this.#groups.get(groupId)
     if (group?.kind === 'consumer') return group.heartbeat(call, nowMs)
@@ -302,7 +330,13 @@ export class GroupMachine implements Machine {
    * Handles StreamsGroupHeartbeat. The first member's heartbeat creates the group, replacing an empty classic group if
    * there is one.
    */
-  streamsHeartbeat(call: StreamsHeartbeatCall, handle: HandleHeartbeat): Step {
+  streamsHeartbeat(call: StreamsHeartbeatCall, handle: HandleHeartbeat, nowMs: number): Step {
+    const { groupId, topology } = call.request
+    const topics = topology === null ? [] : readersOf(topologyOf(topology)).keys()
+    return this.#withSubscription(this.#streamsHeartbeat(call, handle), { groupId, topics }, nowMs)
+  }
+
+  #streamsHeartbeat(call: StreamsHeartbeatCall, handle: HandleHeartbeat): Step {
     const { groupId, memberEpoch } = call.request
     const group = this.#groups.get(groupId)
     if (group?.kind === 'streams') return group.heartbeat(call, handle)
@@ -345,8 +379,8 @@ export class GroupMachine implements Machine {
     return fetchOffsets(this.#owner, request)
   }
 
-  deleteOffsets(request: DeleteRequest, ticket: Ticket<DeleteReply>): Step {
-    return deleteOffsets(this.#owner, request, ticket)
+  deleteOffsets(request: DeleteRequest, ticket: Ticket<DeleteReply>, nowMs: number): Step {
+    return deleteOffsets(this.#owner, { request, ticket }, nowMs)
   }
 
   list(filters: ListFilters, nowMs: number): StateRead<ListedGroup[]> {
@@ -409,10 +443,25 @@ export class GroupMachine implements Machine {
     return { ...joined, records: [...records, ...joined.records], cancelled: [...cancelled, ...joined.cancelled] }
   }
 
+  /**
+   * Stores the group's first subscriptions in the batch that changes its members, and so before any of them gets a
+   * partition. `requested` is the part of the subscription that this batch adds.
+   */
+  #withSubscription(changed: Step, requested: Subscription & { groupId: string }, nowMs: number): Step {
+    if (changed.records.length === 0) return changed
+    const group = this.#groups.get(requested.groupId)
+    const { topics = [], regexes = [] } = group === undefined ? {} : subscriptionOf(group)
+    const all = { topics: [...requested.topics, ...topics], regexes: [...(requested.regexes ?? []), ...regexes] }
+    const lacking = this.#subscriptions.subscribe(requested.groupId, all, nowMs).take(STEP_RECORDS_MAX).toArray()
+    const rest = lacking.length < STEP_RECORDS_MAX ? [] : this.#cleanup.reconcile().timers
+    return { ...changed, records: [...changed.records, ...lacking], timers: [...changed.timers, ...rest] }
+  }
+
   get #owner() {
     const groups = this.#groups.all
     const offsets = this.#offsets
-    return { groups, offsets, environment: this.#environment, staleRequests: this.#staleRequests }
+    const subscriptions = this.#subscriptions
+    return { groups, offsets, subscriptions, environment: this.#environment, staleRequests: this.#staleRequests }
   }
 }
 

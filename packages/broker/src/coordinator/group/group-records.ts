@@ -34,6 +34,8 @@ import {
   ConsumerGroupTargetAssignmentMetadataValue,
 } from '@ottla/protocol/persisted/consumer-groups.ts'
 import {
+  FirstSubscriptionKey,
+  FirstSubscriptionValue,
   GroupMetadataKey,
   GroupMetadataValue,
   LegacyOffsetCommitKey,
@@ -74,6 +76,7 @@ import type { CoordinatorRecord } from '../runtime/state-machine.ts'
 /** The record types, each with the version in which its value is written. */
 const TYPES = {
   offsetCommit: { key: OffsetCommitKey, value: OffsetCommitValue, version: 4 },
+  firstSubscription: { key: FirstSubscriptionKey, value: FirstSubscriptionValue, version: 0 },
   groupMetadata: { key: GroupMetadataKey, value: GroupMetadataValue, version: 3 },
   consumerGroupMetadata: { key: ConsumerGroupMetadataKey, value: ConsumerGroupMetadataValue, version: 0 },
   /** Kafka has not written this record type since 4.1. An existing record is deleted together with its group. */

@@ -6,6 +6,7 @@ import type { RecordOrigin, StateRead } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
 import { ClassicGroup } from './classic/classic-group.ts'
 import { ConsumerGroup, type ConsumerGroupParts } from './consumer/consumer-group.ts'
+import type { Subscription } from './first-subscriptions.ts'
 import { type GroupEnvironment, type ListedGroup, listedGroup } from './group.ts'
 import { type GroupRecord, groupIdOf } from './group-records.ts'
 import { ShareGroup, type ShareGroupParts } from './share/share-group.ts'
@@ -113,7 +114,7 @@ export class Groups {
     this.#byId.set(groupId, new ClassicGroup(groupId, this.#environment))
   }
 
-  apply(record: Exclude<GroupRecord, { type: 'offsetCommit' }>, origin: RecordOrigin): void {
+  apply(record: Exclude<GroupRecord, { type: 'offsetCommit' | 'firstSubscription' }>, origin: RecordOrigin): void {
     const groupId = groupIdOf(record)
     this.#changing(groupId, origin.endOffset)
     const kind = kindOf(record)
@@ -155,6 +156,11 @@ export class Groups {
         return this.newStreamsGroup(groupId)
     }
   }
+}
+
+/** What the group's members subscribe to, as far as that is known. */
+export function subscriptionOf(group: AnyGroup): Subscription {
+  return { topics: group.subscribedTopics() ?? [], regexes: group.kind === 'consumer' ? group.resolvedRegexes() : [] }
 }
 
 function kindOf({ type }: GroupRecord): AnyGroup['kind'] {

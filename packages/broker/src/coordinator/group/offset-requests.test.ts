@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ErrorName, errorCode, errorName, ZERO_UUID } from '@ottla/protocol'
 import { step } from '../runtime/state-machine.ts'
+import { FirstSubscriptions } from './first-subscriptions.ts'
 import type { Caller, Group } from './group.ts'
 import { decodeGroupRecord } from './group-records.ts'
 import { type CommitCall, commitInTransaction, commitOffsets, deleteOffsets, fetchOffsets } from './offset-requests.ts'
@@ -38,6 +39,7 @@ class Owner {
   readonly groups = new Map<string, Group>()
   readonly offsets = new GroupOffsets()
   readonly environment = new TestEnvironment()
+  readonly subscriptions = new FirstSubscriptions(this.offsets, () => this.environment.image())
   readonly staleRequests = new StaleRequests()
   #endOffset = 20
 
@@ -66,6 +68,7 @@ class Owner {
         ? commitOffsets(this, call, START_MS)
         : commitInTransaction(this, { ...call, request: { ...request, ...transaction } }, START_MS)
     for (const record of decoded(taken.records)) {
+      if (record.type === 'firstSubscription') continue
       assert.ok(record.type === 'offsetCommit')
       this.offsets.apply(record, {
         timestampMs: START_MS,
@@ -122,7 +125,9 @@ const COMMITS: [rule: string, group: Partial<Group> | null, sent: Sent, error: s
 for (const [rule, group, sent, expected] of COMMITS) {
   test(`offset commit: ${rule}`, () => {
     const { taken, error } = new Owner(group).commit(sent)
-    assert.deepEqual([error, taken.records.length, taken.timers], [expected, expected === 'NONE' ? 1 : 0, []])
+    const accepted = sent.producerId === undefined ? ['offsetCommit', 'firstSubscription'] : ['offsetCommit']
+    const types = decoded(taken.records).map(({ type }) => type)
+    assert.deepEqual([error, types, taken.timers], [expected, expected === 'NONE' ? accepted : [], []])
   })
 }
 
@@ -216,8 +221,8 @@ for (const [rule, group, ofGroup, ofPartition] of DELETIONS) {
     const topics = [{ name: 't', partitions: [{ partitionIndex: 1 }] }]
     const { records, responses, requiredHighWatermark } = deleteOffsets(
       owner,
-      { groupId: 'g', topics },
-      new TestTicket(),
+      { request: { groupId: 'g', topics }, ticket: new TestTicket() },
+      START_MS,
     )
     const partitions = [{ partitionIndex: 1, errorCode: errorCode(ofPartition ?? 'NONE') }]
     assert.deepEqual(responses[0]!.reply, {

@@ -20,7 +20,11 @@ import {
   step,
   type Ticket,
 } from '../runtime/state-machine.ts'
+import { STEP_RECORDS_MAX } from '../runtime/step-records.ts'
+import { newGroupRecord } from './classic/classic-group-record.ts'
+import type { FirstSubscriptions } from './first-subscriptions.ts'
 import type { Call, Caller, CommitCheck, CommitRequest, Group, GroupEnvironment } from './group.ts'
+import { withImpliedOffsets } from './implied-offsets.ts'
 import { resetEvents } from './offset-resets.ts'
 import {
   type CommitReply,
@@ -39,12 +43,14 @@ export interface FetchGroupRequest {
   /** Null to fetch all offsets of the group. */
   readonly topics: FetchTopics | null
   readonly requireStable: boolean
+  readonly storedOnly?: boolean
 }
 
 export interface FetchGroupReply {
   readonly groupId: string
   readonly topics: FetchedTopics
   readonly errorCode: number
+  readonly subscriptions?: { name: string; oldPartitionCount: number; isDeclared: boolean }[]
 }
 
 export type DeleteRequest = RequestOf<typeof OffsetDelete> & { readonly sender?: EventSender }
@@ -53,6 +59,7 @@ export type DeleteReply = ResponseInputOf<typeof OffsetDelete>
 interface OffsetOwner {
   readonly groups: ReadonlyMap<string, Group>
   readonly offsets: GroupOffsets
+  readonly subscriptions: FirstSubscriptions
   readonly environment: GroupEnvironment
   readonly staleRequests: StaleRequests
 }
@@ -60,9 +67,10 @@ interface OffsetOwner {
 /** An OffsetCommit request in which every topic has a name, even if the client sent topic ids. */
 export type CommitCall = Call<OffsetCommitRequest, CommitReply>
 
-type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'topics' | 'unlessSubscribed'> & {
+type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'topics' | 'unlessSubscribed' | 'declared'> & {
   readonly topics: RequestOf<typeof TxnOffsetCommit>['topics']
   readonly unlessSubscribed?: boolean
+  readonly declared?: readonly string[]
 }
 
 /**
@@ -93,7 +101,23 @@ export function commitOffsets(owner: OffsetOwner, { request, caller, ticket }: C
   const { records, reply } = owner.offsets.commit({ groupId, topics, retentionTimeMs, metadataLengthMax, check }, nowMs)
   const responses = [respond(ticket, reply)]
   const events = isOutsider ? resetEvents(owner.offsets, group, { topics, reply, caller, isFirst }) : []
-  return step({ records, timers, responses, events, rejected: rejectAndStartTimers({ responses }, timers) })
+  const isAccepted = (): boolean => reply.topics.every(({ partitions }) => partitions.every((row) => !row.errorCode))
+  const all = isOutsider && isAccepted() ? [...records, ...subscriptionRecords(owner, request, nowMs)] : records
+  return step({ records: all, timers, responses, events, rejected: rejectAndStartTimers({ responses }, timers) })
+}
+
+/**
+ * Offsets that are set before a group's first start, as by a restore or a link, count as its subscription. A group that
+ * is declared may have no offset, so it gets a record of its own.
+ */
+function subscriptionRecords(
+  { groups, subscriptions }: OffsetOwner,
+  { groupId, topics, declared = [] }: OffsetCommitRequest,
+  nowMs: number,
+): CoordinatorRecord[] {
+  const lacking = subscriptions.subscribe(groupId, { topics: topics.map(({ name }) => name), declared }, nowMs)
+  const created = declared.length > 0 && !groups.has(groupId) ? [newGroupRecord({ groupId, phaseSinceMs: nowMs })] : []
+  return [...created, ...lacking.take(STEP_RECORDS_MAX)]
 }
 
 function committerOf(groupId: string, by: RequestedCommit['by']): string {
@@ -187,11 +211,12 @@ function checkUnsubscribed(group: Group | undefined, topics: CommitTopics): Comm
 
 /** Handles OffsetFetch. For a group that does not exist, it returns no offsets and no error. */
 export function fetchOffsets(
-  { groups, offsets, environment }: OffsetOwner,
+  { groups, offsets, subscriptions, environment }: OffsetOwner,
   request: FetchGroupRequest,
 ): StateRead<FetchGroupReply> {
-  const { groupId, topics, requireStable } = request
-  const error = groups.get(groupId)?.checkFetch(request) ?? null
+  const { groupId, topics, requireStable, storedOnly = false } = request
+  const group = groups.get(groupId)
+  const error = group?.checkFetch(request) ?? null
   if (error !== null) {
     return {
       reply: { groupId, topics: [], errorCode: errorCode(error) },
@@ -200,19 +225,34 @@ export function fetchOffsets(
   }
   const { topicsByName } = environment.image()
   const topicIdOf = (name: string): Uuid => topicsByName.get(name)?.id ?? ZERO_UUID
-  const fetched =
-    topics === null
-      ? offsets.fetchAll(groupId, topicIdOf, requireStable)
-      : offsets.fetch(groupId, topics, requireStable)
-  const { requiredHighWatermark } = offsets.reading(groupId, requireStable)
-  return { reply: { groupId, topics: fetched, errorCode: errorCode('NONE') }, requiredHighWatermark }
+  // The subscriptions are the latest, so the offsets beside them must be too.
+  const mode = { requireStable, reading: offsets.reading(groupId, requireStable || storedOnly) }
+  const stored = topics === null ? offsets.fetchAll(groupId, topicIdOf, mode) : offsets.fetch(groupId, topics, mode)
+  const reply = { groupId, topics: stored, errorCode: errorCode('NONE') }
+  const { requiredHighWatermark } = mode.reading
+  if (storedOnly) {
+    const rows = Array.from(group === undefined ? [] : subscriptions.of(groupId), ([name, { isDeclared }]) => {
+      return { name, oldPartitionCount: subscriptions.oldPartitionCount(groupId, name), isDeclared }
+    })
+    return { reply: { ...reply, subscriptions: rows }, requiredHighWatermark }
+  }
+  const added =
+    group &&
+    subscriptions.newPartitions(
+      group,
+      topics?.map(({ name }) => name),
+    )
+  if (!added?.size) return { reply, requiredHighWatermark }
+  const all = withImpliedOffsets(stored, { offsets, groupId, added, topicIdOf, mode, isAll: topics === null })
+  return { reply: { ...reply, topics: all }, requiredHighWatermark }
 }
 
 export function deleteOffsets(
-  { groups, offsets, environment }: OffsetOwner,
-  { groupId, topics, sender }: DeleteRequest,
-  ticket: Ticket<DeleteReply>,
+  owner: OffsetOwner,
+  { request: { groupId, topics, sender }, ticket }: { request: DeleteRequest; ticket: Ticket<DeleteReply> },
+  nowMs: number,
 ): Step {
+  const { groups, offsets, environment } = owner
   const group = groups.get(groupId)
   const error = deletionError(group)
   if (group === undefined || error !== null) {
@@ -231,6 +271,11 @@ export function deleteOffsets(
     const code = errorCode(isInUse ? 'GROUP_SUBSCRIBED_TO_TOPIC' : 'NONE')
     return { name, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: code })) }
   })
+  const unused = topics.filter(({ name }) => !isSubscribed(group, name))
+  for (const [name, rows] of Map.groupBy(unused, (topic) => topic.name)) {
+    const named = new Set(rows.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex)))
+    records.push(...withoutImpliedOffsets(owner, { group, name, named }, nowMs))
+  }
   // A missing offset may have been deleted by a record that is not committed yet.
   const requiredHighWatermark = Math.max(
     environment.requiredHighWatermark(groupId),
@@ -240,6 +285,32 @@ export function deleteOffsets(
   const event = { cause: 'offsets-deleted', name: groupId, client: sender, principal: sender?.principal } as const
   const events = deleted.length === 0 ? [] : [{ ...event, partitions: deleted }]
   return step({ records, responses, events, requiredHighWatermark })
+}
+
+/** Returns the records after which the `named` partitions have no implied offset. The topic's others store theirs. */
+function withoutImpliedOffsets(
+  { offsets, subscriptions, environment }: OffsetOwner,
+  { group, name, named }: { group: Group; name: string; named: ReadonlySet<number> },
+  nowMs: number,
+): CoordinatorRecord[] {
+  const { groupId } = group
+  const topic = environment.image().topicsByName.get(name)
+  if (topic === undefined) return []
+  const isStored = (index: number): boolean =>
+    offsets.current(groupId, { name, topicId: topic.id }, index) !== undefined
+  const added = subscriptions.newPartitions(group, [name]).get(name) ?? []
+  const implied = added.filter((index) => !named.has(index) && !isStored(index))
+  if (implied.length === 0 && !topic.partitions.some(({ index }) => !named.has(index) && isStored(index)))
+    return [...subscriptions.forget(groupId, [name])]
+  const zero = { committedOffset: 0, committedLeaderEpoch: -1, committedMetadata: '' }
+  const partitions = implied.map((partitionIndex) => ({ partitionIndex, ...zero }))
+  const commit = {
+    groupId,
+    topics: [{ name, topicId: topic.id, partitions }],
+    retentionTimeMs: -1,
+    metadataLengthMax: 0,
+  }
+  return [...offsets.commit(commit, nowMs).records, ...subscriptions.renew(groupId, topic)]
 }
 
 /**

@@ -8,6 +8,7 @@ import { decoded, imageWith, START_MS, topicIdOf } from './testing/transcript.ts
 
 test('a commit writes one record, and a fetch returns the committed offset', () => {
   const fixture = new GroupMachineFixture()
+  fixture.commit({ partition: 2, offset: 1 })
   const written = fixture.written(() =>
     assert.equal(fixture.commit({ partition: 2, offset: 9, leaderEpoch: 3, metadata: 'here' }), 'NONE'),
   )
@@ -140,10 +141,10 @@ test('OffsetDelete writes one tombstone per offset, and also removes offsets in 
     )
   })
   const places = written.map(({ key, value }) => [key, value])
-  assert.deepEqual(
-    places,
-    [0, 1].map((partition) => [{ group: 'g', topic: 't', partition }, null]),
-  )
+  assert.deepEqual(places, [
+    ...[0, 1].map((partition) => [{ group: 'g', topic: 't', partition }, null]),
+    [{ group: 'g', name: 't' }, null],
+  ])
   fixture.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
   assert.deepEqual([fixture.fetch(), fixture.machine.offsetCount], [[], 0])
 })
@@ -277,8 +278,9 @@ class Offsets extends GroupOffsets {
 
   /** The offsets of t-0 and t-1 (-1 for none), and the high watermark that the response waits for. */
   read(requireStable: boolean): number[] {
-    const [named] = this.fetch('g', [{ name: 't', topicId: ZERO_UUID, partitionIndexes: [0, 1] }], requireStable)
-    const all = this.fetchAll('g', () => ZERO_UUID, requireStable).flatMap(({ partitions }) => partitions)
+    const mode = { requireStable, reading: this.reading('g', requireStable) }
+    const [named] = this.fetch('g', [{ name: 't', topicId: ZERO_UUID, partitionIndexes: [0, 1] }], mode)
+    const all = this.fetchAll('g', () => ZERO_UUID, mode).flatMap(({ partitions }) => partitions)
     const offsets = named!.partitions.map(({ committedOffset }) => committedOffset)
     assert.deepEqual(
       all.map(({ committedOffset }) => committedOffset).filter((offset) => offset >= 0),
@@ -426,7 +428,10 @@ test('a partition that the member may not commit gets its error and no record', 
 
 test('a partition without an offset has neither a leader epoch nor metadata', () => {
   const offsets = new Offsets().change(1, 5).replicate()
-  const [topic] = offsets.fetch('g', [{ name: 't', topicId: ZERO_UUID, partitionIndexes: [0] }], false)
+  const [topic] = offsets.fetch('g', [{ name: 't', topicId: ZERO_UUID, partitionIndexes: [0] }], {
+    requireStable: false,
+    reading: offsets.reading('g', false),
+  })
   assert.deepEqual(topic!.partitions, [
     { partitionIndex: 0, committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode: 0 },
   ])

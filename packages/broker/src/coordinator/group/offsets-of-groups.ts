@@ -59,7 +59,12 @@ export interface OffsetsReading {
   readonly requiredHighWatermark: number
 }
 
-interface RetentionTime extends DeletionTime {
+export interface FetchMode {
+  readonly requireStable: boolean
+  readonly reading: OffsetsReading
+}
+
+export interface RetentionTime extends DeletionTime {
   readonly retentionMs: number
 }
 
@@ -108,22 +113,30 @@ export class GroupOffsets {
 
   /**
    * Called when the log has been loaded. Marks the offsets of the topics that were deleted while no coordinator was
-   * running, or whose removal was interrupted, and returns whether there are any. An offset without a topic id proves
-   * no deletion.
+   * running, or whose removal was interrupted. An offset without a topic id proves no deletion.
    */
-  loaded({ topicsById, topicsByName }: Pick<MetadataImage, 'topicsById' | 'topicsByName'>): boolean {
+  loaded({ topicsById, topicsByName }: Pick<MetadataImage, 'topicsById' | 'topicsByName'>): void {
     for (const [id, { name, sequence }] of this.#loadedTopics ?? []) {
       if (id === ZERO_UUID || topicsById.has(id) || !this.hasTopic(name)) continue
       const end = topicsByName.has(name) ? sequence : this.#sequence
       this.#deletedTopics.set(name, Math.max(end, this.#deletedTopics.get(name) ?? 0))
     }
     this.#loadedTopics = null
-    return this.#deletedTopics.size > 0
   }
 
   /** Whether offsets of a deleted topic with this name are still being removed. */
   isRemoving(name: string): boolean {
     return this.#deletedTopics.has(name)
+  }
+
+  /** Yields each deleted topic whose offsets are still being removed, with the time of the group's last commit there. */
+  *lastCommitsInDeletedTopics(groupId: string): Generator<[topic: string, timestampMs: number]> {
+    for (const [topic, partitions] of this.#committed.topicsOf(groupId) ?? []) {
+      if (!this.#deletedTopics.has(topic)) continue
+      const commits = partitions.values().filter((one) => one.offset >= 0 && this.#isMarked(one, topic))
+      const lastMs = commits.reduce((max, one) => Math.max(max, one.commitTimestampMs), Number.NEGATIVE_INFINITY)
+      if (Number.isFinite(lastMs)) yield [topic, lastMs]
+    }
   }
 
   /** Called when `tombstonesOfTopics` yields nothing for any group. */
@@ -147,10 +160,15 @@ export class GroupOffsets {
     return reading.before === null ? reading : { before: reading.before, requiredHighWatermark: 0 }
   }
 
+  /** Makes the readers of the latest offsets wait for a record that changes none of the committed ones. */
+  awaitRecord(groupId: string, endOffset: number): void {
+    this.#uncommitted.changing(groupId, endOffset, () => new Map())
+  }
+
   apply({ key, value }: GroupRecordOf<'offsetCommit'>, { producerId, endOffset }: RecordOrigin): void {
     const { group, topic, partition } = key
     if (value === null || producerId === NO_PRODUCER) this.#changing(group, [topic, partition], endOffset)
-    else this.#uncommitted.changing(group, endOffset, () => new Map())
+    else this.awaitRecord(group, endOffset)
     if (value === null) {
       this.#committed.remove(group, topic, partition)
       for (const pending of this.#pendingOf(group)) pending.remove(group, topic, partition)
@@ -228,8 +246,7 @@ export class GroupOffsets {
   }
 
   /** With `requireStable`, returns UNSTABLE_OFFSET_COMMIT for offsets that an open transaction may change. */
-  fetch(groupId: string, topics: FetchTopics, requireStable: boolean): FetchedTopics {
-    const reading = this.reading(groupId, requireStable)
+  fetch(groupId: string, topics: FetchTopics, { requireStable, reading }: FetchMode): FetchedTopics {
     return topics.map(({ name, topicId, partitionIndexes }) => ({
       name,
       topicId,
@@ -247,8 +264,8 @@ export class GroupOffsets {
    * Returns all offsets of the group, except those of a deleted topic whose name has been reused. `topicIdOf` returns
    * the id of the topic that currently has the name, or ZERO_UUID if there is none.
    */
-  fetchAll(groupId: string, topicIdOf: (name: string) => Uuid, requireStable: boolean): FetchedTopics {
-    return [...this.#readAll(groupId, this.reading(groupId, requireStable))].flatMap(([name, partitions]) => {
+  fetchAll(groupId: string, topicIdOf: (name: string) => Uuid, { requireStable, reading }: FetchMode): FetchedTopics {
+    return [...this.#readAll(groupId, reading)].flatMap(([name, partitions]) => {
       const topicId = topicIdOf(name)
       const own = [...partitions].filter(([, committed]) => !this.#isObsolete(committed, { name, topicId }))
       const visible = own.map(([partitionIndex, committed]) =>
@@ -419,11 +436,22 @@ export function isSubscribed(group: Group, topic: string): boolean {
   return group.subscribedTopics()?.has(topic) ?? group.protocolType === 'consumer'
 }
 
-function unusedSinceMs({ commitTimestampMs }: CommittedOffset, aging: Exclude<OffsetAging, 'kept'>): number {
+/** Returns since when an offset with this timestamp has been unused, or null unless it has outlasted the retention. */
+export function overdueSinceMs(group: Group, commitTimestampMs: number, time: RetentionTime): number | null {
+  const aging = group.offsetAging()
+  if (aging === 'kept') return null
+  const times = { commitTimestampMs, expireTimestampMs: -1 }
+  const sinceMs = unusedSinceMs(times, aging)
+  return isOverdue(times, sinceMs, time) ? sinceMs : null
+}
+
+type CommitTimes = Pick<CommittedOffset, 'commitTimestampMs' | 'expireTimestampMs'>
+
+function unusedSinceMs({ commitTimestampMs }: CommitTimes, aging: Exclude<OffsetAging, 'kept'>): number {
   return aging === 'from commit' ? commitTimestampMs : Math.max(commitTimestampMs, aging.fromMs)
 }
 
-function isOverdue(committed: CommittedOffset, sinceMs: number, time: RetentionTime): boolean {
+function isOverdue(committed: CommitTimes, sinceMs: number, time: RetentionTime): boolean {
   const { commitTimestampMs, expireTimestampMs } = committed
   if (expireTimestampMs !== -1) return deletionMsOf(commitTimestampMs, time) >= expireTimestampMs
   return deletionMsOf(sinceMs, time) - sinceMs >= time.retentionMs

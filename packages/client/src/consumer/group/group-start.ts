@@ -1,7 +1,7 @@
 /**
  * Decides where a group with `from: 'end'` reads a partition that has no committed offset. The end moves, so the group
  * stores it once, before its first member joins. Every later member then starts there, and reads a partition that was
- * added afterwards from its beginning. ../README.md has the invariant.
+ * added afterwards from its beginning, and likewise a topic that was created afterwards. ../README.md has the invariant.
  */
 import { ZERO_UUID } from '@ottla/protocol'
 import { abortOf, withinLimits } from '../../abort.ts'
@@ -10,8 +10,9 @@ import type { Coordinator } from '../../coordinator.ts'
 import { type Isolation, listOffsets } from '../../offsets.ts'
 import { retryRequest } from '../../retry.ts'
 import { JOIN_TIMEOUT_MS } from './group-protocol.ts'
-import { type GroupPartition, partitionKey, type Subscription } from './membership.ts'
-import { type CommittedOffset, commitOnce, fetchAllOnce, type NewOffset } from './offset-requests.ts'
+import { matches, oldPartitionCounts, undeclared } from './known-topics.ts'
+import { type GroupPartition, partitionKey } from './membership.ts'
+import { type CommittedOffset, commitOnce, fetchStateOnce, type NewOffset } from './offset-requests.ts'
 
 /**
  * How long `add` waits for the end offsets, and then for their commit, in ms. A leaderless partition must not prevent
@@ -20,6 +21,12 @@ import { type CommittedOffset, commitOnce, fetchAllOnce, type NewOffset } from '
 const STEP_MS_MAX = 5_000
 /** The metadata of a commit without an offset, which holds the start as an offset or as a timestamp. */
 const STORED_START = /^ottla-start-(offset|time)=(\d+)$/
+
+const ANY_TOPIC = /^/
+
+/** `matchedBy` are the patterns by which the caller has found some of the topics, as kafkajs does when it starts. */
+export type StartSubscription =
+  { readonly topics: readonly string[]; readonly matchedBy?: readonly RegExp[] } | { readonly pattern: string }
 
 /** An offset or, if the partition's leader did not report its end, the time of the start. */
 export type Start = number | { readonly timestampMs: number }
@@ -53,33 +60,39 @@ export class GroupStart {
   }
 
   /**
-   * Call this before the member subscribes. Stores the end offsets of the topics that are new to the group. Rejects if
-   * the topics or the group's offsets cannot be read.
+   * Call this before the member subscribes. Stores the subscription, and the end offsets of the topics that are new to
+   * the group. Rejects if the topics or the group's offsets cannot be read.
    */
-  async add(subscription: Subscription, abort: Abort = {}): Promise<void> {
+  async add(subscription: StartSubscription, abort: Abort = {}): Promise<void> {
     const { client } = this.#coordinator
     const time = { timestampMs: client.ports.clock.wallMs() }
+    const patterns = patternsOf(subscription)
     const partitions = await this.#describe(subscription, { time, ...abort })
-    if (partitions.length === 0) return
     // The ends are read first. If two members find no offsets and both commit, each has thus read the ends before the
     // other one has started.
     const ends = await this.#endsOf(partitions, abort)
-    const fetchAll = () => fetchAllOnce(this.#coordinator, { partitions: null, identity: null, ...abort })
-    const rows = await retryRequest(client, fetchAll, { timeoutMs: JOIN_TIMEOUT_MS, ...abort })
-    const stored = new Map(rows.map((row) => [partitionKey(row), row.offset >= 0 ? row.offset : startIn(row)]))
-    const started = new Set(partitions.filter((one) => stored.get(partitionKey(one)) != null).map(({ topic }) => topic))
-    // A pattern is one subscription, to which a new topic is what a new partition is to a topic.
-    const hasStarted = (topic: string): boolean => ('pattern' in subscription ? started.size > 0 : started.has(topic))
+    const call = { partitions: null, identity: null, storedOnly: true, ...abort }
+    const fetchAll = () => fetchStateOnce(this.#coordinator, call)
+    const state = await retryRequest(client, fetchAll, { timeoutMs: JOIN_TIMEOUT_MS, ...abort })
+    const stored = new Map(state.offsets.map((row) => [partitionKey(row), row.offset >= 0 ? row.offset : startIn(row)]))
+    const byTopic = Map.groupBy(partitions, ({ topic }) => topic)
+    const topics = Array.from(byTopic, ([name, some]) => {
+      return { name, isStarted: some.some((one) => stored.get(partitionKey(one)) != null) }
+    })
+    const counts = oldPartitionCounts({ state, topics, patterns: patterns ?? [ANY_TOPIC] })
     const starts: NewOffset[] = []
     for (const one of partitions) {
       const key = partitionKey(one)
-      const start = hasStarted(one.topic) ? stored.get(key) : ends.get(key)
+      const count = counts.get(one.topic)!
+      const start = one.partition < count ? ends.get(key) : stored.get(key)
       if (typeof start === 'number') this.#offsets.set(key, start)
       else this.#offsets.delete(key)
-      if (hasStarted(one.topic)) this.#topics.set(one.topic, { topicId: one.topicId, count: 0, time })
-      else starts.push(this.commitOf(one, start ?? time))
+      if (one.partition < count) starts.push(this.commitOf(one, start ?? time))
+      else this.#topics.set(one.topic, { topicId: one.topicId, count, time })
     }
-    if (starts.length > 0 && matcherOf(subscription) !== null) await this.#store(starts, abort)
+    if (patterns === null) return
+    const declared = undeclared(state, 'topics' in subscription ? subscription.topics : [], patterns)
+    if (starts.length > 0 || declared.length > 0) await this.#store({ offsets: starts, declared }, abort)
   }
 
   /** Returns where to read a partition whose `row` has no committed offset. */
@@ -124,7 +137,10 @@ export class GroupStart {
   }
 
   /** Records the topics that exist now, and returns the subscribed partitions. */
-  async #describe(subscription: Subscription, { time, ...abort }: Abort & { time: Start }): Promise<LedPartition[]> {
+  async #describe(
+    subscription: StartSubscription,
+    { time, ...abort }: Abort & { time: Start },
+  ): Promise<LedPartition[]> {
     const { client } = this.#coordinator
     const topics = await ('topics' in subscription
       ? describeTopics(client, subscription.topics, abort)
@@ -135,9 +151,9 @@ export class GroupStart {
       const count = error === null ? partitions.length : Number.POSITIVE_INFINITY
       this.#topics.set(name, { topicId, count, time })
     }
-    const isSubscribed = matcherOf(subscription) ?? (() => true)
+    const patterns = 'pattern' in subscription ? patternsOf(subscription) : null
     return existing
-      .filter(({ name }) => isSubscribed(name))
+      .filter(({ name }) => patterns === null || matches(patterns, name))
       .flatMap(({ name: topic, topicId, partitions }) =>
         partitions.map(({ partition, leader }) => ({ topic, topicId, partition, leader })),
       )
@@ -162,9 +178,9 @@ export class GroupStart {
    * The coordinator rejects this commit if a member subscribes to the topics, and Kafka's if there is any member. The
    * owner of each partition then stores its start.
    */
-  async #store(offsets: readonly NewOffset[], abort: Abort): Promise<void> {
+  async #store(start: { offsets: readonly NewOffset[]; declared: string[] }, abort: Abort): Promise<void> {
     const coordinator = this.#coordinator
-    const commit = { offsets, identity: null, unlessSubscribed: true }
+    const commit = { ...start, identity: null, unlessSubscribed: true }
     await this.#step(async (limit) => {
       const attempt = () => commitOnce(coordinator, { ...commit, ...limit })
       await retryRequest(coordinator.client, attempt, { timeoutMs: STEP_MS_MAX, ...limit })
@@ -188,14 +204,13 @@ function startIn({ metadata }: CommittedOffset): Start | null {
 }
 
 /**
- * Returns a predicate for the subscribed topics. With the consumer protocol, the coordinator evaluates the pattern in a
- * regex dialect that JavaScript may reject. The result is then null.
+ * With the consumer protocol, the coordinator evaluates the pattern in a regex dialect that JavaScript may reject. The
+ * result is then null.
  */
-function matcherOf(subscription: Subscription): ((topic: string) => boolean) | null {
-  if ('topics' in subscription) return () => true
+function patternsOf(subscription: StartSubscription): readonly RegExp[] | null {
+  if ('topics' in subscription) return subscription.matchedBy ?? []
   try {
-    const pattern = new RegExp(`^(?:${subscription.pattern})$`, 'u')
-    return (topic) => pattern.test(topic)
+    return [new RegExp(`^(?:${subscription.pattern})$`, 'u')]
   } catch {
     return null
   }

@@ -60,18 +60,35 @@ const GROUPS_VERSION_MIN = 8
 const STABLE_VERSION_MIN = 7
 
 type Attempt = { readonly timeoutMs?: number; readonly signal?: AbortSignal }
-type FetchCall = { partitions: readonly RequestedPartition[] | null; identity: MemberIdentity | null } & Attempt
+interface FetchCall extends Attempt {
+  readonly partitions: readonly RequestedPartition[] | null
+  readonly identity: MemberIdentity | null
+  /** Omits the offset 0 that Ottla reports for a partition that is new to the group. */
+  readonly storedOnly?: boolean
+}
+
+interface CommitCall extends Attempt {
+  readonly offsets: readonly NewOffset[]
+  readonly identity: MemberIdentity | null
+  readonly unlessSubscribed?: boolean
+  /** The topics and patterns that Ottla stores as the group's subscriptions, together with the offsets. */
+  readonly declared?: string[]
+}
+
+export interface GroupState {
+  /** Includes the partitions without a committed offset, with an offset of −1. */
+  readonly offsets: CommittedOffset[]
+  /** Null unless `storedOnly` was set, and the coordinator stores subscriptions. */
+  readonly subscriptions: ResponseOf<typeof OffsetFetch>['groups'][number]['subscriptions']
+}
 
 /**
  * Sends OffsetCommit without retrying, and returns one outcome per partition. Without an identity, this is an admin
  * commit, which requires an empty group. With `unlessSubscribed`, Ottla also accepts an admin commit while no member
  * subscribes to the topics.
  */
-export async function commitOnce(
-  coordinator: Coordinator,
-  call: { offsets: readonly NewOffset[]; identity: MemberIdentity | null; unlessSubscribed?: boolean } & Attempt,
-): Promise<OffsetOutcome[]> {
-  const { offsets, identity, unlessSubscribed = false, ...attempt } = call
+export async function commitOnce(coordinator: Coordinator, call: CommitCall): Promise<OffsetOutcome[]> {
+  const { offsets, identity, unlessSubscribed = false, declared = [], ...attempt } = call
   const requests = splitByIdPresence(offsets)
   if (requests.length > 1) {
     const outcomes: OffsetOutcome[][] = []
@@ -88,6 +105,7 @@ export async function commitOnce(
       groupInstanceId: identity?.groupInstanceId ?? null,
       topics: topicsOf(offsets, { byId: version > BY_NAME_VERSION_MAX }),
       unlessSubscribed,
+      declared,
     }),
     codes: ({ topics: rows }) => rows.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode)),
     ...(haveIds(offsets) ? {} : { versionMax: BY_NAME_VERSION_MAX }),
@@ -169,7 +187,11 @@ export async function fetchOnce(coordinator: Coordinator, call: FetchCall): Prom
 
 /** Like `fetchOnce`, but includes the partitions without a committed offset, with an offset of −1. */
 export async function fetchAllOnce(coordinator: Coordinator, call: FetchCall): Promise<CommittedOffset[]> {
-  const { partitions, identity, ...attempt } = call
+  return (await fetchStateOnce(coordinator, call)).offsets
+}
+
+export async function fetchStateOnce(coordinator: Coordinator, call: FetchCall): Promise<GroupState> {
+  const { partitions, identity, storedOnly = false, ...attempt } = call
   const groupId = coordinator.key
   const ids = new Map(partitions?.map(({ topic, topicId = ZERO_UUID }) => [topic, topicId]))
   const names = new Map(Array.from(ids, ([name, topicId]) => [topicId, name]))
@@ -189,6 +211,7 @@ export async function fetchAllOnce(coordinator: Coordinator, call: FetchCall): P
         ? { groupId, topics }
         : { groups: [{ groupId, ...member, topics }], topics: [] }),
       requireStable: identity !== null && version >= STABLE_VERSION_MIN,
+      storedOnly,
     }),
     codes: codesOf,
     ...(partitions !== null && haveIds(partitions) ? {} : { versionMax: BY_NAME_VERSION_MAX }),
@@ -199,7 +222,7 @@ export async function fetchAllOnce(coordinator: Coordinator, call: FetchCall): P
     .find((error) => error !== 'NONE')
   if (failed !== undefined) throw groupError(`read offsets of group "${groupId}"`, failed)
   const byName = response.topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
-  return (response.groups[0]?.topics ?? byName).flatMap(({ name, topicId, partitions: rows }) => {
+  const offsets = (response.groups[0]?.topics ?? byName).flatMap(({ name, topicId, partitions: rows }) => {
     const topicFields = topicId === ZERO_UUID ? { topic: name } : { topic: names.get(topicId)!, topicId }
     return rows.map(
       ({ partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata }) => {
@@ -207,6 +230,7 @@ export async function fetchAllOnce(coordinator: Coordinator, call: FetchCall): P
       },
     )
   })
+  return { offsets, subscriptions: response.groups[0]?.subscriptions ?? null }
 }
 
 function codesOf(response: ResponseOf<typeof OffsetFetch>): number[] {

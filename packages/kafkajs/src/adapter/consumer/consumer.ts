@@ -70,6 +70,8 @@ class Consumer {
   readonly #assigners: readonly Api.Assigner[]
   readonly #commitListeners: Set<OnCommitted>
   readonly #topics = new Map<string, boolean>()
+  /** The regular expressions that were subscribed to without `fromBeginning`, by their text. */
+  readonly #patternsFromEnd = new Map<string, RegExp>()
   /** `run` waits for these, because some programs do not await `subscribe`. */
   readonly #subscribing = new Set<Promise<void>>()
   #attempt: Attempt | null = null
@@ -205,6 +207,7 @@ class Consumer {
       existing.map(({ name }) => name).filter((name) => name.search(pattern) >= 0)
     const names = wanted.flatMap((one) => (isPattern(one) ? matching(one) : [one]))
     for (const name of names) this.#topics.set(name, fromBeginning)
+    if (!fromBeginning) for (const one of wanted.filter(isPattern)) this.#patternsFromEnd.set(String(one), one)
     await this.#cluster.addMultipleTargetTopics(names)
   }
 
@@ -246,7 +249,8 @@ class Consumer {
       const fromEnd = topics.filter(
         (topic) => !run.topics.get(topic) && run.memories.get(topic)!.topicId === idOf(topic),
       )
-      await connection.retry.run(() => starts.add(fromEnd, ending.signal), { signal: ending.signal })
+      const subscription = { topics: fromEnd, matchedBy: [...this.#patternsFromEnd.values()] }
+      await connection.retry.run(() => starts.add(subscription, ending.signal), { signal: ending.signal })
       ending.signal.throwIfAborted()
       const session = { ...run, client, controls, coordinator, starts }
       attempt.member = new Member(session, {

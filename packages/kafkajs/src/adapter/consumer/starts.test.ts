@@ -63,15 +63,39 @@ for (const autoCommit of [true, false]) {
   })
 }
 
-scenario('a regular expression reads all of a topic that is created while its group is stopped', async (stage, t) => {
+scenario('a regular expression reads all of a topic that is created while its group is stopped', async (stage) => {
   const [pattern, topic] = [new RegExp(`^${stage.name}`), `${stage.name}-new`]
   await stage.filled(1)
   assert.deepEqual(await read(stage, {}, pattern), [])
   await stage.admin.createTopics({ topics: [{ topic, numPartitions: 1 }] })
   await (await stage.producer()).send({ topic, messages: [{ value: 'v' }] })
-  const received = await read(stage, {}, pattern)
-  t.todo('A stopped group misses the first records of a topic that is created meanwhile')
-  assert.deepEqual(received, ['0:0'])
+  assert.deepEqual(await read(stage, {}, pattern), ['0:0'])
+})
+
+scenario(
+  'a regular expression that matches nothing yet reads all of its first topic, and no history later',
+  async (stage) => {
+    const topic = `${stage.name}-new`
+    await stage.filled(1)
+    assert.deepEqual(await read(stage, {}, /-NEW$/gi), [])
+    await stage.admin.createTopics({ topics: [{ topic, numPartitions: 1 }] })
+    await (await stage.producer()).send({ topic, messages: [{ value: 'v' }, { value: 'w' }] })
+    assert.deepEqual(await read(stage, {}, new RegExp(`^${stage.name}`)), ['0:0', '0:1'])
+  },
+)
+
+scenario('an idle producer chooses among the added partitions with its first send', async (stage) => {
+  const producer = await stage.filled(1)
+  await stage.admin.createPartitions({ topicPartitions: [{ topic: stage.name, count: 4 }] })
+  await stage.world.time.sleep(301_000)
+  const stored = await producer.send({
+    topic: stage.name,
+    messages: range(40).map((i) => ({ key: `${i}`, value: 'v' })),
+  })
+  assert.deepEqual(
+    stored.map(({ partition }) => partition),
+    [0, 1, 2, 3],
+  )
 })
 
 scenario('a group whose next messages were deleted continues with the oldest stored one', async (stage) => {

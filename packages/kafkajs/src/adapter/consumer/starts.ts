@@ -25,8 +25,11 @@ export class Starts {
   }
 
   /** Call this before the member joins. Stores the end offsets of the topics that are new to the group. */
-  async add(topics: readonly string[], signal: AbortSignal): Promise<void> {
-    if (topics.length === 0) return
+  async add(
+    { topics, matchedBy }: { topics: readonly string[]; matchedBy: readonly RegExp[] },
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (topics.length === 0 && matchedBy.length === 0) return
     const fetchAll = () => fetchAllOnce(this.#coordinator, { partitions: null, identity: null, signal })
     const rows = await retryRequest(this.#coordinator.client, fetchAll, { timeoutMs: RETRY_MS_MAX, signal })
     for (const row of rows)
@@ -34,7 +37,7 @@ export class Starts {
     // A topic that was reset to its beginning is not new, although it has no valid offset.
     const rewound = new Set(rows.filter(({ offset }) => offset === BEGINNING).map(({ topic }) => topic))
     const others = topics.filter((topic) => !rewound.has(topic))
-    if (others.length > 0) await this.#start.add({ topics: others }, { signal })
+    await this.#start.add({ topics: others, matchedBy }, { signal })
   }
 
   /** Returns the first offset of each partition, and the commits that must precede the first delivery. */

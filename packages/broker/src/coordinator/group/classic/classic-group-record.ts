@@ -34,10 +34,13 @@ export function groupMetadataRecord(group: ClassicGroupState, membership: Member
 }
 
 /**
- * The record of a group that was just created by a JoinGroup request. It has no members, because no generation is
+ * The record of a group that a request has just created. It has no members, because no generation is
  * complete yet.
  */
-export function newGroupRecord({ groupId, phaseSinceMs }: ClassicGroupState): CoordinatorRecord {
+export function newGroupRecord({
+  groupId,
+  phaseSinceMs,
+}: Pick<ClassicGroupState, 'groupId' | 'phaseSinceMs'>): CoordinatorRecord {
   const value = { protocolType: '', generation: 0, protocol: null, leader: null, members: [] }
   return groupRecord('groupMetadata', { group: groupId }, { ...value, currentStateTimestamp: phaseSinceMs })
 }

@@ -89,7 +89,9 @@ test('applying the tombstones of a group removes all of its state', () => {
   scene.join('m2', [], { subscribedTopicNames: null, subscribedTopicRegex: 't' })
   scene.transcript.finishWork()
   const tombstones = scene.group.tombstones()
-  const alive = new Set(scene.transcript.log.map(({ record }) => record.key.toString('hex')))
+  // First subscriptions outlive a change of the group's protocol, as its offsets do.
+  const own = scene.transcript.log.filter(({ record }) => decoded([record])[0]!.type !== 'firstSubscription')
+  const alive = new Set(own.map(({ record }) => record.key.toString('hex')))
   assert.ok(decoded(tombstones).every(({ value }) => value === null))
   assert.ok(alive.isSubsetOf(new Set(tombstones.map(({ key }) => key.toString('hex')))))
   assert.equal(decoded(tombstones).at(-1)!.type, 'consumerGroupMetadata')

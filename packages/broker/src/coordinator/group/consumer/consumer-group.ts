@@ -143,6 +143,11 @@ export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, Topi
     return this.#topics
   }
 
+  /** The members' regular expressions that have been resolved, each with the topics that it matched. */
+  resolvedRegexes(): Iterable<[regex: string, topics: ReadonlySet<string>]> {
+    return this.#state.resolved.entries().map(([regex, { topics }]) => [regex, topics])
+  }
+
   offsetAging(): OffsetAging {
     return this.isEmpty() ? { fromMs: this.#epochSinceMs } : 'from commit'
   }

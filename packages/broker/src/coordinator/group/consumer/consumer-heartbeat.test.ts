@@ -14,6 +14,7 @@ test('the first member creates the group and receives all partitions in one hear
     'TargetAssignmentMember m1: [t0 t1 t2]',
     'TargetAssignmentMetadata: epoch 2',
     'CurrentMemberAssignment m1: epoch 2, state 0, [t0 t1 t2], []',
+    'firstSubscription',
   ])
   assert.deepEqual([...scene.timers], [['["heartbeat","g","m1","session"]', 45_000]])
   assert.equal(scene.group.state(), 'Stable')

@@ -148,8 +148,8 @@ export class GroupMachineFixture {
 
   deleteOffsets(partitions: readonly number[], { group = 'g', topic = 't' } = {}): DeleteReply {
     const topics = [{ name: topic, partitions: partitions.map((partitionIndex) => ({ partitionIndex })) }]
-    return this.transcript.submit<DeleteReply>((machine, ticket) =>
-      machine.deleteOffsets({ groupId: group, topics }, ticket),
+    return this.transcript.submit<DeleteReply>((machine, ticket, nowMs) =>
+      machine.deleteOffsets({ groupId: group, topics }, ticket, nowMs),
     ).reply
   }
 

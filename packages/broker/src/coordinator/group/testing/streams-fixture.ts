@@ -71,10 +71,11 @@ export class StreamsScene {
 
   send(memberId: string, fields: HeartbeatFields, caller: Partial<Caller> = {}): TestTicket<StreamsHeartbeatOutcome> {
     const request = requestOf(memberId, fields)
-    const ticket = this.transcript.submit<StreamsHeartbeatOutcome>((machine, pending) =>
+    const ticket = this.transcript.submit<StreamsHeartbeatOutcome>((machine, pending, nowMs) =>
       machine.streamsHeartbeat(
         { request, caller: testCaller({ apiVersion: 1, ...caller }), ticket: pending },
         handleHeartbeat,
+        nowMs,
       ),
     )
     this.transcript.subject.verify()
