@@ -7,7 +7,33 @@ const ENDINGS = 'packages/client/src/consumer/endings.model.test.ts'
 const FAILED_WORK = 'packages/client/src/consumer/failed-work.test.ts'
 const POSITIONS = 'packages/client/src/consumer/positions.test.ts'
 
+const SUBSCRIPTIONS = 'broker/src/coordinator/group/first-subscriptions.ts'
+
 export const CONSUMER_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'subscription-follows-growth',
+    focus: 'growth',
+    what: 'The coordinator takes each rebalance for the first subscription, so a group skips the records of added partitions',
+    edits: [
+      {
+        file: SUBSCRIPTIONS,
+        from: 'if (first !== undefined && first.partitionCount !== FORGOTTEN) {',
+        to: 'if (first?.isDeclared) {',
+      },
+    ],
+  },
+  {
+    name: 'recreated-topic-is-old',
+    focus: 'growth',
+    what: 'The deletion of its only topic removes the proof that a group commits, so it skips records of the recreated one',
+    edits: [{ file: SUBSCRIPTIONS, from: 'hadOffsets: true', to: 'hadOffsets: false' }],
+  },
+  {
+    name: 'history-is-new',
+    focus: 'growth',
+    what: 'A group that adds an old topic to its subscription reads the whole history',
+    edits: [{ file: SUBSCRIPTIONS, from: '...(isOld && stateOf(topic)),', to: '' }],
+  },
   {
     name: 'transaction-commits-other-partitions',
     focus,
@@ -113,7 +139,13 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     name: 'start-is-forgotten',
     focus: POSITIONS,
     what: 'A new group stores its start only when a partition is assigned',
-    edits: [{ file: `${GROUP}/group-start.ts`, from: 'await this.#store(starts, abort)', to: 'return' }],
+    edits: [
+      {
+        file: `${GROUP}/group-start.ts`,
+        from: 'await this.#store({ offsets: starts, declared }, abort)',
+        to: 'return',
+      },
+    ],
   },
   {
     name: 'keys-ignore-interrupt',

@@ -3,6 +3,7 @@
 import { BALANCER_SCENARIO } from '../balancer/balancer-scenario.ts'
 import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
 import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
+import { GROWTH_SCENARIO } from '../consumers/growth-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { DISKS_SCENARIO } from '../disks/disks-scenario.ts'
 import { KILLS_SCENARIO } from '../kills-scenario.ts'
@@ -41,6 +42,7 @@ export const SCENARIOS: readonly Scenario[] = [
   WRONG_CLOCK_SCENARIO,
   MISSING_SEGMENTS_SCENARIO,
   CONSUMER_SCENARIO,
+  GROWTH_SCENARIO,
   STREAMS_SCENARIO,
   BALANCER_SCENARIO,
 ]
