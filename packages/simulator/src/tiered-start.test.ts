@@ -227,7 +227,7 @@ test('a crash leaves no gap in the log if retention was deleting a segment at th
   await w.put(10)
   cluster.disk(1).holdSyncs('/data/t-0')
   await alter(w, { 'retention.bytes': '2000' })
-  await cluster.time.untilTrue(() => w.held(1).log.retainedSegments[0]!.baseOffset === 1)
+  await cluster.time.untilTrue(() => cluster.disk(1).exists('/data/t-0/.ottla_start_1'))
   await alter(w, { 'remote.storage.enable': 'true', 'retention.bytes': '-1', 'remote.copy.lag.ms': '-1' })
   await cluster.time.untilTrue(() => w.held(1).tiering.isEnabled)
   assert.equal(w.held(1).log.logStartOffset, 0)

@@ -29,12 +29,13 @@ export {
   PartitionMetadataError,
   readPartitionMetadata,
 } from './files/partition-metadata.ts'
+export { type OffsetRange, SEGMENT_MARKER_PREFIX, segmentMarkerName } from './files/segment-markers.ts'
 export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
 export { journalFilesIn } from './journal/journal-files.ts'
 export { Log, type SegmentAge } from './log.ts'
 export type { LogHistory } from './log-changes.ts'
 export { CorruptLogError, isDiskFault, LogOfflineError, RemoteLogError } from './log-errors.ts'
-export type { LogOptions } from './log-opening.ts'
+export type { LogOptions, LossOutcome } from './log-opening.ts'
 export type { CompactionSources } from './log-segments.ts'
 export type { ReadFault, ReadObserver } from './log-state.ts'
 export { type IdleProducerLimits, ProducerBudget } from './producers/producer-budget.ts'
@@ -56,7 +57,7 @@ export {
 } from './read-lease.ts'
 export { type RememberedLog, readLogSummaries, writeLogSummaries } from './recovery/log-summaries-file.ts'
 export { isSameStamp, type LogSummary, stampOf } from './recovery/log-summary.ts'
-export { lostSegmentIn, lostStartIn } from './recovery/missing-segments.ts'
+export { type Losses, rangesFrom } from './recovery/missing-segments.ts'
 export {
   blockingFutureTimestamp,
   type Deletion,

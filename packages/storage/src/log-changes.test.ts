@@ -158,7 +158,7 @@ test('a deletion has ended only when it is durable', async () => {
 test('each step of a truncation begins when the step before it is durable', async () => {
   const history = { epochs: [{ epoch: 20, startOffset: 25 }], producers: new ProducerStates(1000).toSnapshot() }
   // A step is an fsync (`.` is the directory), with the segments that exist while it runs.
-  const restart = ['. [0]', '. []', '30.snapshot []', 'epochs []', '. []', '. [30]']
+  const restart = ['. [0,4,8]', '. [0]', '. []', '30.snapshot []', 'epochs []', '. []', '. [30]']
   const truncation = ['. [0,4,8]', '8.log [0,4,8]', 'epochs [0,4,8]', '. [0,4,8]']
   // biome-ignore format: a table
   const rows: [change: (changes: Log['changes'], log: Log, fixture: LogFixture) => Promise<void>, steps: string[]][] = [
@@ -437,15 +437,20 @@ test('a truncation fails if its log is abandoned meanwhile', async () => {
   )
 })
 
-test('a truncation first makes the removal of a recovery checkpoint durable, if there is one', async () => {
-  for (const hasCheckpoint of [true, false]) {
+test('a truncation first makes the removal of a recovery checkpoint and of segment markers durable', async () => {
+  for (const [hasCheckpoint, hasMarker] of [
+    [true, false],
+    [false, true],
+    [false, false],
+  ]) {
     const { fixture, log } = await threeSegments()
+    if (!hasMarker) fixture.disk.remove(`${DIRECTORY}/.ottla_segment_4_8`)
     const path = `${DIRECTORY}/${RECOVERY_CHECKPOINT_NAME}`
     if (hasCheckpoint) fixture.disk.replaceFile(path, Buffer.alloc(1))
     const syncNames = mock.method(fixture.disk, 'syncNames', () => Promise.reject(new DiskError('Cannot fsync', 'EIO')))
     await assert.rejects(fixture.finished(log.changes.truncateTo(6)), LogOfflineError)
     syncNames.mock.restore()
-    assert.deepEqual([fixture.disk.exists(path), log.segmentCount], [false, hasCheckpoint ? 3 : 2])
+    assert.deepEqual([fixture.disk.exists(path), log.segmentCount], [false, hasCheckpoint || hasMarker ? 3 : 2])
   }
 })
 

@@ -146,13 +146,14 @@ export class LogChanges {
   async #removeOldest(): Promise<RetainedSegment> {
     const { state, segments, logFiles, producers } = this.#parts
     state.isTouched = true
+    segments.markOldestRemoved()
+    await logFiles.syncNames().catch((error) => this.#changeFailed('remove', error))
     const removed = this.#retireOldest()
     this.#removal = this.#change!.promise
     try {
       await logFiles.syncNames()
-      const { baseOffset } = segments.all[0]!
-      this.#startAt(baseOffset)
-      producers.snapshots.pruneBelow(baseOffset)
+      this.#startAt(segments.firstOffset)
+      producers.snapshots.pruneBelow(segments.firstOffset)
       return removed
     } catch (error) {
       return this.#changeFailed('remove', error)
@@ -216,14 +217,14 @@ export class LogChanges {
    * lowered, which leaves the log unchanged. Rejects with LogOfflineError if the log was partially truncated.
    */
   async truncateTo(offset: number): Promise<void> {
-    const { state } = this.#parts
+    const { state, segments } = this.#parts
     assert(offset >= state.logStartOffset, 'A log must not be truncated below its start offset')
     if (offset >= state.logEndOffset) return
     // A segment deletion may have advanced the start offset meanwhile. The log still continues at `offset`, because a
     // follower would otherwise never fetch the leader's records between the two offsets.
     await this.#truncate(offset, () =>
-      offset < state.logStartOffset
-        ? restartLog(this.#parts, offset)
+      offset < Math.max(state.logStartOffset, segments.all[0]!.baseOffset)
+        ? restartLog(this.#parts, Math.min(offset, state.logStartOffset))
         : truncateLog(this.#parts, offset, state.logStartOffset),
     )
   }

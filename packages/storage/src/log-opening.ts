@@ -8,19 +8,27 @@ import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { DelayedRemovals } from './files/delayed-removals.ts'
 import { failedSyncOffset, syncOrNote } from './files/failed-sync-file.ts'
-import { FAILED_SYNC_SUFFIX, fileNamesIn, offsetInName } from './files/file-names.ts'
+import {
+  DELETED_SUFFIX,
+  FAILED_SYNC_SUFFIX,
+  fileName,
+  fileNamesIn,
+  LOG_SUFFIX,
+  offsetInName,
+} from './files/file-names.ts'
 import { incarnationPath, incarnationsIn } from './files/incarnation-file.ts'
 import { LeaderEpochs } from './files/leader-epochs.ts'
 import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
+import type { OffsetRange } from './files/segment-markers.ts'
 import type { Journal } from './journal/journal.ts'
 import { removeExpiredProducers } from './producers/log-producers.ts'
 import type { ProducerBudget } from './producers/producer-budget.ts'
 import { ProducerSnapshots } from './producers/producer-snapshots.ts'
 import { ProducerStates } from './producers/producer-state.ts'
 import type { ExpectedBatches } from './recovery/corrupt-headers.ts'
-import { finishInterruptedOperations } from './recovery/interrupted-operations.ts'
+import { finishInterruptedOperations, removeOrphans } from './recovery/interrupted-operations.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
-import { tracesIn } from './recovery/missing-segments.ts'
+import { findLosses, type Losses, type RecordedLog } from './recovery/missing-segments.ts'
 import { recoverLog } from './recovery/recovery.ts'
 import type { CheckpointRule } from './recovery/recovery-checkpoint.ts'
 import type { BatchDecoder } from './segment/batch-decoder.ts'
@@ -30,6 +38,13 @@ import { Segment } from './segment/segment.ts'
 import type { LogSettings } from './settings.ts'
 import type { TailBudget } from './tail/tail-budget.ts'
 import type { UnsyncedWriteback } from './unsynced-writeback.ts'
+
+export interface LossOutcome {
+  /** Like `LogOptions.lostSegment`. */
+  readonly refetchFrom?: number
+  /** The offset at which a log without its newest segments continues, so that they leave a gap and can return. */
+  readonly continueAt?: number
+}
 
 export interface LogOptions {
   readonly disk: Disk
@@ -63,6 +78,12 @@ export interface LogOptions {
    * from that offset.
    */
   readonly lostSegment?: number | null
+  readonly recorded?: RecordedLog
+  /**
+   * Called if segments are missing, before recovery changes any. If it rejects, the log is not opened. By default the
+   * log keeps the other segments.
+   */
+  readonly onLosses?: (losses: Losses) => Promise<LossOutcome>
   /**
    * Whether another replica has the committed records, so that recovery may truncate the log at any corrupt batch.
    * Default: false.
@@ -109,6 +130,8 @@ export interface OpenedLog {
   readonly snapshots: ProducerSnapshots
   readonly logStartOffset: number
   readonly logEndOffset: number
+  /** See `Losses`. Default: none. */
+  readonly missing?: readonly OffsetRange[]
   /** Whether the log was opened by recovery, so the files that a clean close writes may be missing. */
   readonly isRecovered: boolean
   /** Whether the directory entry of the first segment may not be durable yet. */
@@ -204,8 +227,7 @@ async function recover(
   const { disk, directory, clock, settings } = options
   using _ = options.syncs.allowSharing(directory)
   const namesLeft = fileNamesIn(disk, directory)
-  const traces = tracesIn(namesLeft)
-  const names = await finishInterruptedOperations(options, namesLeft)
+  const { names, missing, lostSegment } = await accountForSegments(options, namesLeft)
   if (!options.cleanShutdown && !options.isDirectoryDurable) await syncParent(options)
   const producers = new ProducerStates(settings.producerIdExpirationMs)
   const leaderEpochs = LeaderEpochs.load(options, directory)
@@ -215,7 +237,8 @@ async function recover(
     {
       ...options,
       names,
-      traces,
+      missing,
+      lostSegment,
       logFiles,
       nowMs,
       wasInterrupted: names !== namesLeft,
@@ -236,6 +259,28 @@ async function recover(
   const isOwnerDurable = options.recoveryPoint > 0 && names.includes(PARTITION_METADATA_NAME)
   const rest = { isRecovered: true, firstSegmentEntrySynced: null, isOwnerDurable }
   return { logFiles, ...recovered, ...known, leaderEpochs, snapshots, ...rest }
+}
+
+/** Finishes what a crash has interrupted, and lets the owner decide on the segments that are still missing then. */
+async function accountForSegments(options: LogOptions, namesLeft: readonly string[]) {
+  const { disk, directory, compactedOffset = 0, expected } = options
+  let names = await finishInterruptedOperations(options, namesLeft)
+  const losses = await findLosses({
+    ...options,
+    names,
+    hasDeleted: expected?.hasGaps !== true && namesLeft.some((name) => name.endsWith(DELETED_SUFFIX)),
+    compactedOffset: expected?.hasGaps === false ? compactedOffset : Infinity,
+  })
+  const isWhole = losses.missing.length === 0 && losses.lostEnd === null
+  const { refetchFrom = Infinity, continueAt } = (isWhole ? null : await options.onLosses?.(losses)) ?? {}
+  const lostSegment = Math.min(refetchFrom, options.lostSegment ?? Infinity)
+  const missing = losses.missing.filter(({ to }) => to <= lostSegment)
+  if (continueAt !== undefined) {
+    disk.open(`${directory}/${fileName(continueAt, LOG_SUFFIX)}`, { create: true }).close()
+    names = fileNamesIn(disk, directory)
+    if (continueAt > losses.lostEnd!.from) missing.push({ from: losses.lostEnd!.from, to: continueAt })
+  }
+  return { names: removeOrphans(options, { names, missing }), missing, lostSegment }
 }
 
 function syncParent({ syncs, directory }: LogOptions): Promise<void> {

@@ -10,6 +10,7 @@ import { hasCleanedFiles, renameCleanedToSwap, renameSwapToFinal } from './compa
 import type { DelayedRemovals } from './files/delayed-removals.ts'
 import { markUnsyncedDuring } from './files/failed-sync-file.ts'
 import { DELETED_SUFFIX, fileName, LOG_SUFFIX } from './files/file-names.ts'
+import { createMarker, type OffsetRange, removeMarker, segmentMarkerName } from './files/segment-markers.ts'
 import { beginStartMarker, moveStartMarker } from './files/start-marker.ts'
 import type { LogWriter } from './log-writer.ts'
 import type { LogFiles } from './segment/log-files.ts'
@@ -23,6 +24,8 @@ export interface LogSegmentsOptions {
   readonly removals: DelayedRemovals
   readonly writer: LogWriter
   readonly settings: LogSettings
+  /** See `Losses`. Default: none. */
+  readonly missing?: readonly OffsetRange[] | undefined
 }
 
 /** The segments to compact, and the log state needed to detect later whether they have changed. */
@@ -33,6 +36,8 @@ export interface CompactionSources {
   readonly truncations: number
 }
 
+const NONE_MISSING: readonly OffsetRange[] = []
+
 export class LogSegments {
   readonly transactions: TransactionIndexes
   readonly #options: LogSegmentsOptions
@@ -40,6 +45,7 @@ export class LogSegments {
   /** The segments in ascending order. The list is never empty, and the last segment is the active segment. */
   readonly #segments: Segment[]
   readonly #retired: RetiredSegments
+  #missing: readonly OffsetRange[]
   #changes = 0
   #truncations = 0
   /** The bytes of all segments except the active one. */
@@ -51,6 +57,7 @@ export class LogSegments {
     this.#settings = options.settings
     this.#retired = new RetiredSegments(options.removals)
     this.#segments = segments
+    this.#missing = options.missing ?? NONE_MISSING
     this.transactions = new TransactionIndexes(options.logFiles)
     this.#sealedBytes = sealedBytesOf(segments)
     this.active.activate()
@@ -67,6 +74,14 @@ export class LogSegments {
   }
   get all(): readonly Segment[] {
     return this.#segments
+  }
+  /** See `Losses`. A gap may lie below the log start offset. */
+  get missing(): readonly OffsetRange[] {
+    return this.#missing
+  }
+  /** The offset below which segments were deleted. Missing segments do not raise it. */
+  get firstOffset(): number {
+    return this.#offsetAfter(-1)
   }
   get summaries(): SegmentSummary[] {
     return this.#segments.map((segment) => segment.summary)
@@ -121,19 +136,70 @@ export class LogSegments {
     }
   }
 
-  /** Seals the active segment and creates a new one. The next sync round makes both segments durable. */
-  roll(baseOffset: number, nowMs: number): void {
+  /**
+   * Seals the active segment and creates a new one. The next sync round makes both segments durable. The offsets from
+   * `missingFrom` up to the new segment are missing.
+   */
+  roll(baseOffset: number, nowMs: number, { missingFrom = baseOffset } = {}): void {
     const { logFiles, writer } = this.#options
     const sealed = this.active
     assert(sealed.writtenBytes === sealed.bytes, 'A segment must be fully written before it is sealed')
     assert(baseOffset > sealed.baseOffset, 'Segment base offsets must increase')
-    if (sealed.bytes === 0) this.#retire(this.#segments.length - 1)
-    else this.#seal(sealed)
+    if (sealed.bytes === 0) {
+      this.#unmark(this.#segments.length - 1)
+      this.#retire(this.#segments.length - 1)
+    } else this.#seal(sealed)
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
-    beginStartMarker(logFiles, this.#segments[0]!.baseOffset)
+    if (missingFrom < baseOffset) {
+      const joined = this.#missing.find(({ to }) => to === missingFrom)
+      this.#missing = [
+        ...this.#missing.filter((gap) => gap !== joined),
+        { from: joined?.from ?? missingFrom, to: baseOffset },
+      ]
+    }
+    beginStartMarker(logFiles, this.firstOffset)
+    writer.afterNextRound(() => this.#mark(this.#indexOf(baseOffset)))
     this.#removeLater()
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
+  }
+
+  /** The name of the marker between the segment at this index and the previous one, if there is one. */
+  #markerBefore(index: number): string | null {
+    const [from, to] = [this.#segments[index - 1]?.baseOffset, this.#segments[index]!.baseOffset]
+    return from === undefined ? null : segmentMarkerName({ from, to }, this.#missing)
+  }
+
+  #mark(index: number): void {
+    const { logFiles } = this.#options
+    const name = this.#markerBefore(index)
+    if (name !== null && !logFiles.isClosed) createMarker(logFiles, name)
+  }
+
+  /** Replaces the markers of a compaction's sources. The segment at the index follows them, and may not be durable yet. */
+  #markMerged(index: number, markers: readonly string[]): void {
+    const { logFiles, writer } = this.#options
+    const wasMarked = logFiles.disk.exists(`${logFiles.directory}/${markers.at(-1)}`)
+    if (wasMarked || this.#segments[index]!.baseOffset < writer.syncedOffset) this.#mark(index)
+    for (const name of markers) if (name !== this.#markerBefore(index)) removeMarker(logFiles, name)
+  }
+
+  /** Returns whether a marker was removed. */
+  #unmark(index: number): boolean {
+    const name = this.#markerBefore(index)
+    return name !== null && removeMarker(this.#options.logFiles, name)
+  }
+
+  /** Durably removes the markers of the segments that begin at or after the offset, so that no recovery expects them. */
+  async #unmarkFrom(offset: number): Promise<void> {
+    const removed = this.#segments.filter(({ baseOffset }, index) => baseOffset >= offset && this.#unmark(index))
+    if (removed.length > 0) await this.#options.logFiles.syncNames()
+  }
+
+  /** The end offset of the sealed segment at this index: where the next segment begins, or a gap before that. */
+  #offsetAfter(index: number): number {
+    const { baseOffset } = this.#segments[index + 1]!
+    return this.#missing.find(({ to }) => to === baseOffset)?.from ?? baseOffset
   }
 
   #seal(segment: Segment): void {
@@ -155,9 +221,11 @@ export class LogSegments {
   /** Removes all batches that end at or beyond `offset`, and returns the new end of the log. */
   async truncateTo(offset: number): Promise<number> {
     const { logFiles } = this.#options
+    await this.#unmarkFrom(offset)
     this.#invalidateReads()
     this.#truncations++
     while (this.#segments.length > 1 && this.active.baseOffset >= offset) this.#retire(this.#segments.length - 1)
+    this.#missing = this.#missing.filter(({ to }) => to <= this.active.baseOffset)
     this.#removeLater()
     await logFiles.syncNames()
     const active = this.active
@@ -177,11 +245,12 @@ export class LogSegments {
     { beforeCreate }: { beforeCreate: () => Promise<void> },
   ): Promise<void> {
     const { logFiles } = this.#options
+    await this.#unmarkFrom(0)
     this.#invalidateReads()
     this.#truncations++
     for (const segment of this.#segments.toReversed()) {
-      // A crash may undo any individual rename. Recovery truncates at a gap, but would mistake a missing first segment
-      // for retention.
+      // A crash may undo any individual rename. Recovery truncates at a gap, but would take a missing first segment
+      // for a loss.
       if (segment === this.#segments[0] && segment !== this.active) await logFiles.syncNames()
       segment.retire()
       this.#retired.add(segment)
@@ -189,11 +258,12 @@ export class LogSegments {
     this.#removeLater()
     await logFiles.syncNames()
     // `beforeCreate` fsyncs the directory.
-    moveStartMarker(logFiles, { from: this.#segments[0]!.baseOffset, to: offset })
+    moveStartMarker(logFiles, { from: this.firstOffset, to: offset })
     await beforeCreate()
     this.#invalidateReads()
     this.#segments.splice(0, this.#segments.length, Segment.create(logFiles, { baseOffset: offset, nowMs }))
     this.#sealedBytes = 0
+    this.#missing = NONE_MISSING
   }
 
   /** Invalidates reads that started before the segment files changed. */
@@ -207,6 +277,12 @@ export class LogSegments {
     return this.#segments.length > 1 && this.#segments[1]!.baseOffset <= offset
   }
 
+  /** Records the removal of the oldest segment, which must be durable before `removeOldest`. Throws DiskError. */
+  markOldestRemoved(): void {
+    moveStartMarker(this.#options.logFiles, { from: this.firstOffset, to: this.#offsetAfter(0) })
+    this.#unmark(1)
+  }
+
   /**
    * Removes the oldest segment. The removal is durable after the next directory fsync. Throws DiskError: see
    * `Segment.retire`.
@@ -214,8 +290,8 @@ export class LogSegments {
   removeOldest(): Segment {
     const oldest = this.#segments[0]!
     assert(oldest !== this.active, 'A log must have an active segment')
-    moveStartMarker(this.#options.logFiles, { from: oldest.baseOffset, to: this.#segments[1]!.baseOffset })
     this.#retire(0)
+    this.#missing = this.#missing.filter(({ to }) => to > oldest.baseOffset)
     this.#removeLater()
     return oldest
   }
@@ -224,7 +300,10 @@ export class LogSegments {
   sealedBelow(offset: number): CompactionSources {
     const ends = this.#segments.slice(1).map((segment) => segment.baseOffset)
     const count = ends.filter((end) => end <= offset).length
-    const sources = this.#segments.slice(0, count).map(({ baseOffset, bytes }) => ({ baseOffset, bytes }))
+    const sources = this.#segments.slice(0, count).map(({ baseOffset, bytes }, index) => {
+      const endOffset = this.#offsetAfter(index)
+      return endOffset < ends[index]! ? { baseOffset, bytes, missingFrom: endOffset } : { baseOffset, bytes }
+    })
     return { sources, endOffset: ends[count - 1] ?? this.#segments[0]!.baseOffset, truncations: this.#truncations }
   }
 
@@ -254,6 +333,7 @@ export class LogSegments {
     if (!isThere || !hasCleanedFiles(logFiles.disk, logFiles.directory, cleaned.baseOffset)) return false
     await renameCleanedToSwap(logFiles, cleaned.baseOffset)
     assert(this.#segments[first] === old[0], 'Only the end of the log may change during a segment swap')
+    const markers = old.map((_, index) => this.#markerBefore(first + index + 1)!)
     for (const _ of old) this.#retire(first)
     const segment = Segment.swapped(logFiles, cleaned.baseOffset)
     assert(segment.bytes === cleaned.bytes, 'The swapped segment must have the size that the compaction reported')
@@ -264,6 +344,7 @@ export class LogSegments {
     this.#changes++
     onReplaced(this.#segments[first + 1]!.baseOffset)
     await renameSwapToFinal(logFiles, segment)
+    this.#markMerged(first + 1, markers)
     this.#removeLater()
     return true
   }

@@ -28,6 +28,7 @@ import {
   isControl,
 } from '@ottla/protocol/records'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
+import type { OffsetRange } from './files/segment-markers.ts'
 import { JournaledRounds } from './journaled-rounds.ts'
 import { LogChanges } from './log-changes.ts'
 import { CorruptLogError } from './log-errors.ts'
@@ -40,6 +41,7 @@ import { UNSTORED_BYTES_MAX } from './producers/producer-snapshots.ts'
 import { APPEND, type ProducerStates, type SequenceCheck } from './producers/producer-state.ts'
 import { noRecords, type RangeLease, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
+import { rangesFrom } from './recovery/missing-segments.ts'
 import { DEFAULT_CHECKPOINT_RULE } from './recovery/recovery-checkpoint.ts'
 import { RecoveryCheckpointer } from './recovery-checkpointer.ts'
 import type { OwnSegment } from './retention.ts'
@@ -139,7 +141,7 @@ export class Log {
     state.retainsEarlierEpochs = settings.retainsEarlierEpochs
     const producers = new LogProducers(parts, { clock, settings, budget: options.producerBudget })
     const writer = new LogWriter({ disk, directory, timers, syncs, state, settings, leaderEpochs, writeback })
-    const segments = new LogSegments({ logFiles, removals, settings, writer }, parts.segments)
+    const segments = new LogSegments({ logFiles, removals, settings, writer, missing: parts.missing }, parts.segments)
     const tail = new Tail(options.tail)
     if (options.journal?.isOn) {
       const { journal, remembered } = options
@@ -277,6 +279,21 @@ export class Log {
   get retainedSegments(): readonly OwnSegment[] {
     return this.#segments.all
   }
+  /** The offsets whose segments are missing, in ascending order. Reads skip them. */
+  get missing(): readonly OffsetRange[] {
+    const { missing } = this.#segments
+    return missing.length === 0 ? missing : rangesFrom(missing, this.logStartOffset)
+  }
+  /**
+   * Yields, for each sealed segment, the path of its file if that was removed while the log was open, and otherwise
+   * null. The log may change between two steps. Throws DiskError.
+   */
+  *removedFiles(): Generator<string | null> {
+    for (const segment of this.#segments.all.slice(0, -1)) {
+      const isGone = this.isUsable && !segment.isRetired && !segment.isNamed
+      yield isGone ? segment.logPath : null
+    }
+  }
   get settings(): LogSettings {
     return this.#settings
   }
@@ -332,6 +349,15 @@ export class Log {
     this.#publish(this.#put(source, at, stamp), stamp)
     const { active } = this.#segments
     if (age !== null) active.createdMs = Math.min(active.createdMs, nowMs - age.creationAgeMs)
+  }
+
+  /**
+   * Leaves the offsets from the log's end up to `offset` missing, because the leader lacks them. The caller must append
+   * a later batch at once. Throws LogOfflineError.
+   */
+  skipMissing(offset: number): void {
+    this.#state.assertUsable()
+    this.#rollAt(offset, this.#clock.wallMs(), { missingFrom: this.logEndOffset })
   }
 
   /**
@@ -440,13 +466,13 @@ export class Log {
    * Rolls the active segment. The sealed segment, its indexes and the producer snapshot become durable in the
    * background.
    */
-  #rollAt(baseOffset: number, nowMs: number): void {
+  #rollAt(baseOffset: number, nowMs: number, gap?: { missingFrom: number }): void {
     this.#state.isTouched = true
     this.#writer.writeNow()
     this.#state.throwIfFailed()
     try {
       this.#writer.syncWithNextRound(this.#producers.store(baseOffset))
-      this.#segments.roll(baseOffset, nowMs)
+      this.#segments.roll(baseOffset, nowMs, gap)
       this.#producers.snapshots.pruneAfterTake((base) => this.#segments.beginsAt(base))
     } catch (error) {
       this.#writer.fail('roll a segment of', error)
@@ -690,9 +716,19 @@ export class Log {
     await this.changes.ended()
     if (this.#state.stage !== 'closing') return
     if (!this.isOffline && this.#state.isTouched) await this.#completeFiles()
-    const needsRecovery = this.isOffline || !this.#segments.removeOverdue()
+    const needsRecovery = this.isOffline || !this.#segments.removeOverdue() || !this.#hasAllSegments()
     if (!needsRecovery) this.#summary = this.#summarize()
     await this.#close()
+  }
+
+  /** A summary would hide a loss from the next startup. */
+  #hasAllSegments(): boolean {
+    try {
+      return this.missing.length === 0 && this.removedFiles().every((path) => path === null)
+    } catch (error) {
+      if (error instanceof DiskError) return false
+      throw error
+    }
   }
 
   /** Completes the indexes, writes a producer snapshot and fsyncs all files. An error takes the log offline. */

@@ -61,6 +61,9 @@ export class SegmentReads {
     for (;;) {
       const { changes } = segments
       const segment = segments.holding(offset)
+      // The oldest segments are missing.
+      offset = Math.max(offset, segment.baseOffset)
+      if (offset >= request.maxOffset) return noRecords('end')
       const lease = await this.#readOne(segment, { ...request, offset })
       if (changes !== segments.changes) {
         lease?.release()
@@ -123,7 +126,7 @@ export class SegmentReads {
 
   /** Like `Log.lend`. */
   lend(request: LendRequest, bytesMin: number): RangeLease | null {
-    if (this.#isBeingRemoved(request.offset)) return null
+    if (request.offset < this.#segments.all[0]!.baseOffset || this.#isBeingRemoved(request.offset)) return null
     const log = { segments: this.#segments, leaderEpochs: this.#leaderEpochs, openSegments: this.#openSegments }
     return lendRange(log, request, bytesMin)
   }
@@ -146,8 +149,8 @@ export class SegmentReads {
 
   /** Whether the segment is being deleted, and the log start offset is about to advance past it. */
   #isBeingRemoved(offset: number): boolean {
-    const { all, active } = this.#segments
-    return offset < all[0]!.baseOffset || active.isRetired
+    const { firstOffset, active } = this.#segments
+    return offset < firstOffset || active.isRetired
   }
 
   /** See `Log.abortedTransactions`. */

@@ -153,6 +153,8 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   isExtensible: [false, true],
   readsAhead: [false, true],
   recoveredEpoch: [-1],
+  missingEnd: [-1],
+  missingCount: [0],
   segmentAge: [{ appendAgeMs: -1, creationAgeMs: -1, isFromStart: false }],
 }
 

@@ -40,6 +40,7 @@ const SHOWN_MS = {
   'metadata-hold': UNTIL_RECOVERY,
   'metadata-member': UNTIL_RECOVERY,
   'metadata-store': UNTIL_RECOVERY,
+  'missing-records': MINUTE_MS,
   'oauth-keys': UNTIL_RECOVERY,
   'oauth-keys-missing': UNTIL_RECOVERY,
   'object-deletion': 15 * MINUTE_MS,

@@ -31,6 +31,7 @@ import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from 
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { CONFIRMATION_TIMEOUT_MS } from '../partition/leader/leadership-confirmations.ts'
 import type { Partition } from '../partition/partition.ts'
+import { countOf } from '../partition/storage/gap-rules.ts'
 import { findNamedPartition, readError } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type RequestContext, type ServedApi, serve } from './request/handler.ts'
@@ -83,6 +84,8 @@ interface Found {
   readonly offset: number
   readonly timestamp: number
   readonly leaderEpoch: number
+  /** Only for the controller's comparison of the replicas. */
+  readonly missingCount?: number
 }
 
 const NOT_FOUND: Found = { offset: -1, timestamp: -1, leaderEpoch: -1 }
@@ -140,11 +143,11 @@ function responseOf(
   apiVersion: number,
 ): PartitionResponse {
   if (typeof found === 'string') return { partitionIndex, errorCode: errorCode(found) }
-  const { offset, timestamp, leaderEpoch } = found
+  const { offset, timestamp } = found
   if (apiVersion === 0)
     return { partitionIndex, errorCode: 0, oldStyleOffsets: offset >= 0 && maxNumOffsets > 0 ? [offset] : [] }
   if (apiVersion < LEADER_EPOCH_FROM) return { partitionIndex, errorCode: 0, offset, timestamp }
-  return { partitionIndex, errorCode: 0, offset, timestamp, leaderEpoch }
+  return { partitionIndex, errorCode: 0, ...found }
 }
 
 /**
@@ -216,7 +219,8 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
       // A follower returns the epoch of its last record, so that the controller can find the replica with the newest
       // records (replica-log-queries.ts).
       const leaderEpoch = partition.isLeader ? partition.leaderEpoch : partition.log.lastRecordEpoch
-      return { offset: bound, timestamp: -1, leaderEpoch }
+      const missingCount = partition.isLeader ? 0 : countOf(log.missing)
+      return { offset: bound, timestamp: -1, leaderEpoch, ...(missingCount > 0 && { missingCount }) }
     }
     case EARLIEST:
       return resultAtOffset(partition, partition.logStartOffset)

@@ -18,19 +18,19 @@ import {
   fileNamesIn,
   LEADER_EPOCHS_NAME,
   type LogOptions,
-  lostSegmentIn,
-  lostStartIn,
+  type Losses,
+  type LossOutcome,
+  type OffsetRange,
   PARTITION_METADATA_NAME,
   segmentOffsetsIn,
 } from '@ottla/storage'
 import { durableEndOf, type Held, hasJournalGap, keyOf, prepareOpened, topicAndIndexOf } from './held-partitions.ts'
 import type { DirectoryHealth } from './maintenance/directory-health.ts'
+import { mayStartEmpty } from './maintenance/lost-files.ts'
 import {
-  gapOutcome,
   hasOtherCandidates,
   type LocalReplica,
   lacksAllSegments,
-  lostStartOf,
   mayReplaceLost,
   missingRecordsOf,
   type RecoveryOffsets,
@@ -42,6 +42,7 @@ import { type ClosedReplica, Partition, type PartitionPorts } from './partition.
 import type { RemoteStorage } from './remote/remote-records.ts'
 import { noteRemoteStart } from './remote/start-checkpoints.ts'
 import type { DiskReserves } from './storage/disk-reserve.ts'
+import { describeRanges } from './storage/gap-rules.ts'
 import { failedEpochOf } from './storage/leading-epochs.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import type { MissingDirectories } from './storage/missing-directories.ts'
@@ -92,6 +93,8 @@ export interface LogOpenerHost {
   readonly isLost: (topicId: Uuid, index: number) => boolean
   /** See `FailedLogReports`. */
   readonly isLossReported: (topicId: Uuid, index: number) => boolean
+  /** See `MissingRecords.refetchOffset`. */
+  readonly refetchOffset: (replica: Replica, missing: readonly OffsetRange[]) => Promise<number | 'wait' | null>
   /** Called when the log has been opened. The new log replaces the failed log, if any. */
   readonly hold: (held: Held) => Promise<void>
   readonly discard: (held: readonly Held[]) => Promise<void>
@@ -116,7 +119,7 @@ const SLOW_OPENING_MS = 1_200
 const LOST_REPLICA_REMEDY =
   'Its files were removed or damaged, and it will fetch the records from another replica that has them. Check the disk, unless the files were deleted by hand'
 const SOLE_REPLICA_REMEDY =
-  'Its files were removed, and it has no other replica. Stop the broker, put them back, and start it. If they are permanently lost, reset the partition to an empty log with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"'
+  'Its files were removed, and it has no other replica. Stop the broker, put them back, and start it. If they are permanently lost, continue without them with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"'
 
 export class LogOpener implements AsyncDisposable {
   readonly #options: LogOpenerOptions
@@ -420,8 +423,10 @@ export class LogOpener implements AsyncDisposable {
       recoveryPoint: recoveryPoints.get(topic.name, image.index),
       logStartOffset: logStarts.get(topic.name, image.index),
     })
-    const knownStart = failed === undefined ? logStarts.get(topic.name, image.index) : offsets.logStartOffset
-    const lostSegment = shutdownSummary === null ? this.#lostSegmentOf(replica, { path, knownStart, ...offsets }) : null
+    // The checkpoints of another log directory, or of Kafka, may not have the start of a log that was closed cleanly.
+    const startOffset = cleanShutdown ? logStarts.get(topic.name, image.index) : offsets.logStartOffset
+    if (shutdownSummary === null) this.#assertSomeSegment(replica, { path, ...offsets })
+    const lostSegment = this.#discardedOffsetOf(replica)
     const opening = Partition.open({
       ...partitionName,
       topicId: topic.id,
@@ -466,6 +471,8 @@ export class LogOpener implements AsyncDisposable {
         isDirectoryDurable: isAsFound,
         ...offsets,
         lostSegment,
+        recorded: { startOffset, atShutdown: partitionDirectories.outdatedSummary(partitionName) },
+        onLosses: (losses) => this.#decideOn(losses, replica),
         isReplicated: hasOtherCandidates(this.#local(replica)),
         compactedOffset,
         rewriteFrom: failed?.log.flushedOffset ?? null,
@@ -517,36 +524,53 @@ export class LogOpener implements AsyncDisposable {
     throw new DiskError(`Records are missing: the log was durable ${known}, but ends at ${logEndOffset}`, 'EIO')
   }
 
+  /** Throws DiskError if a sole replica must wait for its files. */
+  #assertSomeSegment(replica: Replica, log: RecoveryOffsets & { readonly path: string }): void {
+    const { disk } = this.#options
+    if (replica.image.replicas.length > 1 || !disk.exists(log.path) || this.#mayReplace(replica)) return
+    if (!lacksAllSegments(segmentOffsetsIn(fileNamesIn(disk, log.path)), log)) return
+    const error = new DiskError(`The partition's files are missing: "${log.path}" has no segment`, 'ENOENT')
+    this.#keepOffline(replica, { error, areSomeLeft: false })
+  }
+
   /**
-   * Returns the missing segment from which the log must be fetched again, or null. Throws DiskError if the log must
+   * Returns the offset after which an unreadable log must be fetched again, or null. Throws DiskError if the log must
    * wait.
    */
-  #lostSegmentOf(
-    replica: Replica,
-    log: RecoveryOffsets & { readonly path: string; readonly knownStart: number | undefined },
-  ): number | null {
-    const { disk } = this.#options
-    const { topic, image } = replica
-    if (!disk.exists(log.path)) return null
-    const names = fileNamesIn(disk, log.path)
-    const segments = segmentOffsetsIn(names)
-    if (image.replicas.length === 1) {
-      if (!lacksAllSegments(segments, log) || this.#mayReplace(replica)) return null
-      this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: false })
-      throw new DiskError(`The partition's files are missing: "${log.path}" has no segment`, 'ENOENT')
-    }
-    const atShutdown = this.#host.partitionDirectories.outdatedSummary({ topicName: topic.name, index: image.index })
-    const damage = this.#host.heldAt(topic.id, image.index)?.partition.reads.damage
+  #discardedOffsetOf(replica: Replica): number | null {
+    const damage = this.#host.heldAt(replica.topic.id, replica.image.index)?.partition.reads.damage
+    if (damage?.stage !== 'discarded') return null
+    const local = this.#local(replica)
+    const error = new DiskError(`The records at offset ${damage.offset} cannot be read`, 'EIO')
+    if (!mayStartEmpty(replica.image, local)) this.#keepOffline(replica, { error, areSomeLeft: true })
     // Recovery moves aside the segments after the lost offset, which must include the damaged one.
-    const discarded = damage?.stage === 'discarded' ? damage.segmentOffset - 1 : null
-    const lostStart = atShutdown ? lostStartOf(segments, atShutdown) : lostStartIn(names, log.knownStart)
-    const lost = lostStart ?? lostSegmentIn(names, log) ?? discarded
-    if (lost === null) return null
-    const outcome = gapOutcome(this.#local(replica))
-    if (outcome !== 'wait') return outcome === 'truncate' ? lost : null
-    this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: true })
-    if (lost === discarded) throw new DiskError(`The records at offset ${damage!.offset} cannot be read`, 'EIO')
-    throw new DiskError(`Records are missing: the segment with base offset ${lost} does not exist`, 'ENOENT')
+    return hasOtherCandidates(local) ? damage.segmentOffset - 1 : null
+  }
+
+  /**
+   * Decides what happens to a log whose segments are missing. Rejects with DiskError if it must wait.
+   *
+   * With other replicas, it waits until the controller has recorded the loss, so that a whole replica leads. A sole
+   * replica serves the rest, unless it does not know its end, because it would then use offsets twice.
+   */
+  async #decideOn({ missing, lostEnd, areSomeLeft }: Losses, replica: Replica): Promise<LossOutcome> {
+    const lost = describeRanges(lostEnd === null ? missing : [...missing, lostEnd])
+    const error = new DiskError(`Records are missing: no segment has the offsets ${lost}`, 'ENOENT')
+    const wait = (): never => this.#keepOffline(replica, { error, areSomeLeft })
+    if (replica.image.replicas.length === 1) {
+      if (lostEnd === null) return {}
+      if (lostEnd.to < Infinity) return { continueAt: lostEnd.to }
+      return this.#mayReplace(replica) ? {} : wait()
+    }
+    if (!mayStartEmpty(replica.image, this.#local(replica))) return wait()
+    const refetchFrom = await this.#host.refetchOffset(replica, missing)
+    if (refetchFrom === 'wait') return wait()
+    return refetchFrom === null ? {} : { refetchFrom }
+  }
+
+  #keepOffline(replica: Replica, { error, areSomeLeft }: { error: DiskError; areSomeLeft: boolean }): never {
+    this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft })
+    throw error
   }
 
   /** Called at the start of shutdown: failed logs are no longer retried. */

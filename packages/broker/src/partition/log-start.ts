@@ -41,6 +41,12 @@ export class LogStart {
     this.#onMoved()
   }
 
+  /** Lets the log begin at `offset`, because the object store has the earlier records. The partition's start stays. */
+  skipUploaded(offset: number): void {
+    this.#partition.log.changes.advanceLogStartOffset(offset)
+    this.#onMoved()
+  }
+
   /** See `LogChanges.removeOldest`. */
   async removeOldestSegment(offset: number): Promise<RetainedSegment | null> {
     const partition = this.#partition

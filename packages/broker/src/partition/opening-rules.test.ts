@@ -3,11 +3,9 @@ import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
 import {
   type FailedReplica,
-  gapOutcome,
   isLogLost,
   type LocalReplica,
   lacksAllSegments,
-  lostStartOf,
   mayReplaceLost,
   missingRecordsOf,
   recoveryOffsetsOf,
@@ -73,19 +71,6 @@ for (const [name, segments, recoveryPoint, expected] of [
   test(`a log ${name}`, () => assert.equal(lacksAllSegments(segments, { logStartOffset: 10, recoveryPoint }), expected))
 }
 
-const AT_SHUTDOWN = { logStartOffset: 10, logEndOffset: 30 }
-
-for (const [name, segments, atShutdown, expected] of [
-  ['whose first segment contains its start offset has not lost', [5, 20], AT_SHUTDOWN, null],
-  ['whose first segment begins at its start offset has not lost', [10, 20], AT_SHUTDOWN, null],
-  ['whose first segment begins later has lost', [11, 20], AT_SHUTDOWN, 10],
-  ['with only its empty active segment has lost', [30], AT_SHUTDOWN, 10],
-  ['with imported segments has not lost', [31], AT_SHUTDOWN, null],
-  ['without segments has lost more than', [], AT_SHUTDOWN, null],
-] as const) {
-  test(`a log ${name} its oldest records`, () => assert.equal(lostStartOf(segments, atShutdown), expected))
-}
-
 const CHECKPOINTED = { recoveryPoint: 30, logStartOffset: 10 }
 const NO_CHECKPOINTS = { recoveryPoint: undefined, logStartOffset: undefined }
 
@@ -146,18 +131,6 @@ for (const [name, replica, log, expected] of [
   ['goes online after a loss if it is the only replica', SOLE, SHORT, null],
 ] as const) {
   test(`a recovered log ${name}`, () => assert.deepEqual(missingRecordsOf(replica, { ...WHOLE, ...log }), expected))
-}
-
-for (const [name, replica, expected] of [
-  ['waits until the controller has recorded the loss', UNREPORTED, 'wait'],
-  ['waits while the replica is in the ISR', IN_SYNC, 'wait'],
-  ['waits while the replica is the only candidate', SOLE_CANDIDATE, 'wait'],
-  ['is truncated if the ISR has the later records', REPORTED, 'truncate'],
-  ['is truncated if the ELR has the later records', replicaOf({ leader: -1, isr: [], elr: [3] }), 'truncate'],
-  ['keeps its later records if no replica is a candidate', replicaOf({ leader: -1, isr: [] }), 'keep'],
-  ['keeps its later records if it is the only replica', SOLE, 'keep'],
-] as const) {
-  test(`a log with a gap ${name}`, () => assert.equal(gapOutcome(replica), expected))
 }
 
 for (const [name, { image }, isStarted, stoppedIn, expected] of [

@@ -83,19 +83,6 @@ export function lacksAllSegments(segments: readonly number[], log: RecoveryOffse
 }
 
 /**
- * Returns the start offset of a log whose oldest segments were removed since its clean shutdown, or null. As a leader,
- * such a replica would make its followers delete the same records. Segments that begin beyond the old end were imported
- * from another log.
- */
-export function lostStartOf(
-  segments: readonly number[],
-  atShutdown: Pick<Log, 'logStartOffset' | 'logEndOffset'>,
-): number | null {
-  const first = segments[0] ?? Number.POSITIVE_INFINITY
-  return first > atShutdown.logStartOffset && first <= atShutdown.logEndOffset ? atShutdown.logStartOffset : null
-}
-
-/**
  * A failed log has newer offsets than the checkpoints, unless its truncation has failed. Without either, the whole log
  * is checked.
  */
@@ -135,16 +122,6 @@ export function missingRecordsOf(replica: LocalReplica, log: RecoveredLog): Miss
   const isWhole = !isShort && !log.hasJournalGap()
   if (isWhole || mayStartEmpty(replica.image, replica)) return null
   return { durableEnd: isShort ? durableEnd : null, areSomeLeft: log.logEndOffset > log.logStartOffset }
-}
-
-/**
- * Decides what happens to a log that lacks a segment before its last one. Replicas are compared only by their log end
- * offsets, so a log with a gap must not stay a candidate: it waits until the controller has recorded the loss. It is
- * then truncated at the gap and fetched again, unless no other replica has the later records.
- */
-export function gapOutcome(replica: LocalReplica): 'wait' | 'truncate' | 'keep' {
-  if (!mayStartEmpty(replica.image, replica)) return 'wait'
-  return hasOtherCandidates(replica) ? 'truncate' : 'keep'
 }
 
 export function hasOtherCandidates({ image, brokerId }: LocalReplica): boolean {

@@ -5,6 +5,7 @@
 import type { ReplicaQuery } from '../cluster/controller/replica-log-queries.ts'
 import type { ReplicaLog } from '../cluster/controller/replica-logs.ts'
 import type { Partition } from './partition.ts'
+import { countOf } from './storage/gap-rules.ts'
 
 interface OwnPartitions {
   find(topicId: string, index: number): Partition | undefined
@@ -23,10 +24,11 @@ export function ownReplicaLog(
   if (partition?.isOffline ?? partitions.isOffline(topicId, index)) return 'failed'
   if (partition === undefined || partition.leaderEpoch !== leaderEpoch || !partition.log.isUsable) return undefined
   const { logStartOffset, logEndOffset } = partition
-  const { lastRecordEpoch } = partition.log
+  const { lastRecordEpoch, missing } = partition.log
   return {
     startOffset: logStartOffset,
     endOffset: logEndOffset,
     lastEpoch: lastRecordEpoch < 0 ? null : lastRecordEpoch,
+    ...(missing.length > 0 && { missingCount: countOf(missing) }),
   }
 }

@@ -12,6 +12,8 @@ import {
   endOffsetOfLease,
   type FetchLease,
   type Log,
+  noRecords,
+  type OffsetRange,
   type RangeLease,
   type ReadFault,
   type ReadLease,
@@ -38,7 +40,7 @@ interface ReadablePartition {
   readonly highWatermark: number
   readonly lastStableOffset: number
   readonly waiters: FetchWaiters
-  readonly storage: Pick<PartitionStorage, 'read' | 'isInLog' | 'abortedTransactions'>
+  readonly storage: Pick<PartitionStorage, 'extendsBelowLog' | 'read' | 'isInLog' | 'abortedTransactions'>
 }
 
 /**
@@ -76,7 +78,11 @@ const SHARED_MAX = 64
 /** How long `batchAt` waits for a download. The download continues, so a later call finds its result. */
 const DOWNLOAD_WAIT_MS_MAX = 10_000
 
+const NONE_LOST: readonly OffsetRange[] = []
+
 export class PartitionReads implements ReadObserver {
+  /** The missing offsets that no replica has. Consumers skip these, and wait at others: see health/missing-records.ts. */
+  lost: readonly OffsetRange[] = NONE_LOST
   readonly #partition: ReadablePartition
   readonly #clock: Clock
   readonly #logger: Logger
@@ -107,10 +113,31 @@ export class PartitionReads implements ReadObserver {
   /** Reads whole batches below `readableEnd`. The caller has checked that the offset is within the partition. */
   read(request: ReadRequest, reader: Reader = 'consumer'): ReadLease | Promise<ReadLease> {
     const { maxOffset = Infinity } = request
-    const read: LogRead = { ...request, maxOffset: Math.min(maxOffset, this.readableEnd(reader)) }
+    const gapOffset = this.#gapOffset(request.offset, reader)
+    if (gapOffset <= request.offset) return noRecords('end')
+    const read: LogRead = { ...request, maxOffset: Math.min(maxOffset, gapOffset, this.readableEnd(reader)) }
     if (reader === 'follower') return this.#partition.log.read({ ...read, isWithinSegment: this.#isDated(read.offset) })
     if (reader === 'committed consumer') read.needsAborted = true
     return this.#partition.storage.read(read)
+  }
+
+  /** The first range of missing offsets that ends after this offset. */
+  gapFrom(offset: number): OffsetRange | undefined {
+    return this.#partition.log.missing.find(({ to }) => to > offset)
+  }
+
+  /** Whether no replica has the offsets of this gap. */
+  isLost({ from, to }: OffsetRange): boolean {
+    const { image, storage } = this.#partition
+    if (image.replicas.length === 1 && !storage.extendsBelowLog) return true
+    return this.lost.some((gap) => gap.from <= from && to <= gap.to)
+  }
+
+  /** Where a read stops for a gap. A follower must find a gap at the start of a response, which names it. */
+  #gapOffset(offset: number, reader: Reader): number {
+    const isAhead = (gap: OffsetRange): boolean =>
+      reader === 'follower' ? gap.from > offset : gap.to > offset && !this.isLost(gap)
+    return this.#partition.log.missing.find(isAhead)?.from ?? Infinity
   }
 
   /** The age of the records that a follower has just read from `offset`, or null if they count as new. */
@@ -134,6 +161,7 @@ export class PartitionReads implements ReadObserver {
     const { log, highWatermark, storage } = this.#partition
     const { offset, maxBytes, minOneBatch } = request
     if (!log.mayLend(offset, highWatermark) || this.awaitsFailover) return null
+    if (this.gapFrom(offset) !== undefined) return null
     const isReplica = reader === 'follower'
     if (!isReplica && !storage.isInLog(offset)) return null
     const maxOffset = Math.min(request.maxOffset ?? Infinity, highWatermark, this.readableEnd(reader))
@@ -184,7 +212,8 @@ export class PartitionReads implements ReadObserver {
     for (const endMs = this.#clock.monotonicMs() + DOWNLOAD_WAIT_MS_MAX; this.#clock.monotonicMs() < endMs;) {
       if (offset < this.#partition.logStartOffset) return null
       // A new leader's high watermark may be lower than the previous leader's, in which case the read would be empty.
-      if (offset >= this.readableEnd(reader)) throw new Error(`Offset ${offset} is not readable yet`)
+      const endOffset = Math.min(this.readableEnd(reader), this.#gapOffset(offset, reader))
+      if (offset >= endOffset) throw new Error(`Offset ${offset} is not readable yet`)
       const { promise: woken, resolve: wake } = deferred<void>()
       const listener = { wake }
       waiters.add(listener)

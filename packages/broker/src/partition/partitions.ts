@@ -12,6 +12,7 @@ import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
 import type { DirectoryMonitor } from './health/directory-state.ts'
+import { MissingRecords } from './health/missing-records.ts'
 import { SuccessorRequest } from './health/successor-request.ts'
 import { SyncMeter } from './health/sync-meter.ts'
 import { type Held, lowerCheckpoints, noteOffsets, topicAndIndexOf } from './held-partitions.ts'
@@ -102,6 +103,7 @@ export class Partitions implements AsyncDisposable {
   /** `DiskWatch` updates them. */
   readonly successorRequests: Readonly<Record<'slow' | 'hung', SuccessorRequest>>
   readonly lostFiles: LostFiles
+  readonly missingRecords: MissingRecords
   readonly reserves: DiskReserves
   readonly moves: ReplicaMoves
   readonly strays: Strays
@@ -152,7 +154,13 @@ export class Partitions implements AsyncDisposable {
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
     this.syncMeters = new Map(options.directories.map((one) => [one, new SyncMeter(one.path, options)]))
-    this.lostFiles = new LostFiles({ ...options, held, onEmptied: (directory) => void this.health.probe(directory) })
+    this.missingRecords = new MissingRecords({ ...options, held })
+    this.lostFiles = new LostFiles({
+      ...options,
+      held,
+      onEmptied: (directory) => void this.health.probe(directory),
+      onInterval: () => this.missingRecords.check(),
+    })
     this.#opener = new LogOpener(options, {
       partitionDirectories: this.#directories,
       missing: this.missing,
@@ -165,6 +173,8 @@ export class Partitions implements AsyncDisposable {
       heldAt: (topicId, index) => this.#held.get(topicId)?.[index],
       isLost: (topicId, index) => this.isLost(topicId, index),
       isLossReported: (topicId, index) => this.#replication.failedLogReports.isLossReported(topicId, index),
+      refetchOffset: ({ topic, image }, missing) =>
+        this.missingRecords.refetchOffset({ topicId: topic.id, image, missing }),
       hold: (one) => this.#hold(one),
       discard: (gone) => this.#discard(gone),
       discardUnopened: (topic, indexes) => this.#discardUnopened(topic, indexes),

@@ -68,7 +68,7 @@ export async function leader(
       recovery,
     },
     truncatedRecords: { save: async () => null },
-    reads: { failed: () => {} },
+    reads: { failed: () => {}, isLost: () => false },
     waiters: new FetchWaiters(),
     mayDelete: async () => true,
     reportExpired: () => {},

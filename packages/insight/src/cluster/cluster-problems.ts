@@ -41,6 +41,7 @@ const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['certificate-renewal', 'warning'],
   ['disk-hung', 'error'],
   ['unreadable-log', 'error'],
+  ['missing-records', 'error'],
   ['oauth-keys-missing', 'error'],
   ['peer-connection', 'error'],
   ['settings-differ', 'warning'],

@@ -77,6 +77,7 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
           creationAgeMs: int64.default(-1),
           isFromStart:   bool.default(false),
         }).tag(10_003, 12).ignorable(),
+        missingEnd:           int64.tag(10_004, 12).default(-1).ignorable(),
         records:              records.nullable(),
       }),
     }),

@@ -14,7 +14,13 @@ import { HISTORY_BUGS } from './history-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { KAFKAJS_BUGS } from './kafkajs-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
-import { MISSING_SEGMENT_BUGS, MISTAKE_BUGS, TIME_OFF_BUGS, WRONG_CLOCK_BUGS } from './mistake-bugs.ts'
+import {
+  MISSING_FILE_BUGS,
+  MISSING_SEGMENT_BUGS,
+  MISTAKE_BUGS,
+  TIME_OFF_BUGS,
+  WRONG_CLOCK_BUGS,
+} from './mistake-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
 import { PRODUCER_BUGS } from './producer-bugs.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
@@ -460,8 +466,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'storage/src/recovery/missing-segments.ts',
-        from: 'return lost.length === 0 ? null : Math.min(...lost)',
-        to: 'return null',
+        from: 'missing: rangesFrom(gaps, log.logStartOffset)',
+        to: 'missing: []',
       },
     ],
   },
@@ -1026,6 +1032,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TIME_OFF_BUGS,
   ...WRONG_CLOCK_BUGS,
   ...MISSING_SEGMENT_BUGS,
+  ...MISSING_FILE_BUGS,
   ...PRODUCER_BUGS,
   ...QUEUE_BUGS,
   ...RANGE_BUGS,

@@ -165,13 +165,36 @@ export const WRONG_CLOCK_BUGS: readonly PlantedBug[] = [
 
 export const MISSING_SEGMENT_BUGS: readonly PlantedBug[] = [
   bug('missing-start-is-retention', 'After a crash, a replica takes its missing oldest segments for expired', {
-    file: 'broker/src/partition/log-opener.ts',
-    from: 'lostStartIn(names, log.knownStart)',
-    to: 'null',
+    file: 'storage/src/recovery/missing-segments.ts',
+    from: 'return from < to ? [{ from, to }] : []',
+    to: 'return []',
   }),
   bug('retention-is-not-marked', 'Retention deletes a segment without moving the start marker', {
     file: 'storage/src/log-segments.ts',
-    from: 'to: this.#segments[1]!.baseOffset',
-    to: 'to: oldest.baseOffset',
+    from: 'to: this.#offsetAfter(0)',
+    to: 'to: this.firstOffset',
   }),
 ].map((one) => ({ ...one, focus: 'missing-segments' }))
+
+export const MISSING_FILE_BUGS: readonly PlantedBug[] = [
+  bug('gap-is-compaction', 'A segment that is lost with all its files is taken for a gap that compaction has left', {
+    file: 'storage/src/recovery/missing-segments.ts',
+    from: 'hasTrace || (isWhole && !isKafkas)',
+    to: 'hasTrace',
+  }),
+  bug('loss-moves-the-start', 'A log without its oldest segments starts after them, and its followers adopt that', {
+    file: 'storage/src/recovery/recovery.ts',
+    from: 'this.#missing[0]?.from ?? Infinity',
+    to: 'Infinity',
+  }),
+  bug('summary-hides-a-loss', 'A broker does not notice that a sealed segment is removed while it runs', {
+    file: 'storage/src/log.ts',
+    from: 'yield isGone ? segment.logPath : null',
+    to: 'yield null',
+  }),
+  bug('compaction-spans-a-gap', 'Compaction merges the segments around a gap, so that the missing ones cannot return', {
+    file: 'storage/src/compaction/compact.ts',
+    from: 'segments[index - 1]?.missingFrom === undefined &&',
+    to: '',
+  }),
+].map((one) => ({ ...one, focus: 'missing-files' }))

@@ -8,6 +8,7 @@ import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { DISKS_SCENARIO } from '../disks/disks-scenario.ts'
 import { KILLS_SCENARIO } from '../kills-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
+import { MISSING_FILES_SCENARIO } from '../mistakes/missing-files-scenario.ts'
 import { MISSING_SEGMENTS_SCENARIO } from '../mistakes/missing-segments-scenario.ts'
 import { MISTAKES_SCENARIO } from '../mistakes/mistakes-scenario.ts'
 import { TIME_OFF_SCENARIO } from '../mistakes/time-off-scenario.ts'
@@ -41,6 +42,7 @@ export const SCENARIOS: readonly Scenario[] = [
   TIME_OFF_SCENARIO,
   WRONG_CLOCK_SCENARIO,
   MISSING_SEGMENTS_SCENARIO,
+  MISSING_FILES_SCENARIO,
   CONSUMER_SCENARIO,
   GROWTH_SCENARIO,
   STREAMS_SCENARIO,

@@ -78,7 +78,8 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
       sources: plan.sources,
       firstDirtyOffset,
       nowMs,
-      tombstonesDueMs,
+      // A missing segment that returns must not bring back a deleted key.
+      tombstonesDueMs: log.missing.length > 0 ? Number.NEGATIVE_INFINITY : tombstonesDueMs,
       evidence: options.evidence,
       endOffset: plan.endOffset,
       packedLastOfProducers: log.producers.packLastOfEach(),

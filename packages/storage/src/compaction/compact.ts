@@ -179,7 +179,7 @@ class Compaction {
       transactions: transactions.seen,
       deletions: this.#deletions,
       lastOfProducers: this.#lastOfProducers,
-      groupLastOffset: this.#endOf(group) - 1,
+      groupLastOffset: (group.at(-1)!.missingFrom ?? this.#endOf(group)) - 1,
     }
     let before = files.bytes
     const visit = (batch: Buffer) => {
@@ -262,7 +262,7 @@ interface GroupLimits {
 
 /**
  * Groups adjacent segments up to the size limits. Each group becomes one cleaned segment, so that small segments are
- * merged.
+ * merged. No group spans missing segments, because they may return.
  */
 function groupSegments(segments: readonly SizedSegment[], limits: GroupLimits): SizedSegment[][] {
   const groups: SizedSegment[][] = []
@@ -276,6 +276,7 @@ function groupSegments(segments: readonly SizedSegment[], limits: GroupLimits): 
       timeIndexBytes: sums.timeIndexBytes + segment.timeIndexBytes,
     }
     const fits =
+      segments[index - 1]?.missingFrom === undefined &&
       joined.bytes <= limits.segmentBytes &&
       joined.offsetIndexBytes <= limits.segmentIndexBytes &&
       joined.timeIndexBytes <= limits.segmentIndexBytes

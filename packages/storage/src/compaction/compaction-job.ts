@@ -23,6 +23,8 @@ export interface CompactionLimits {
 export interface SourceSegment {
   readonly baseOffset: number
   readonly bytes: number
+  /** The segment's end offset, if the segments after it are missing. */
+  readonly missingFrom?: number
 }
 
 export interface CompactionInput extends CompactionLimits {

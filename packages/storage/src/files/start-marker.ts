@@ -3,12 +3,12 @@
  * deleted from segments that are missing. A log gets it with its second segment. It is moved by a rename, so retention
  * needs no free space.
  *
- * Crash rule: the marker moves to the next segment just before the oldest is renamed to `.deleted`, and one fsync makes
- * both durable. If a crash keeps only the second rename, the marked segment is still there under that name. Otherwise,
- * if the first segment begins after both the marker and the checkpointed log start offset, the log has lost segments.
+ * Crash rule: the marker moves durably past the oldest segment before that is renamed to `.deleted`. So if the first
+ * segment begins after both the marker and the checkpointed log start offset, the log has lost segments.
  */
-import { type Disk, DiskError } from '@ottla/base/disk'
+import type { Disk } from '@ottla/base/disk'
 import { fileNamesIn } from './file-names.ts'
+import { createMarker } from './segment-markers.ts'
 
 export const START_MARKER_PREFIX = '.ottla_start_'
 const NAME = /^\.ottla_start_(\d+)$/
@@ -50,12 +50,7 @@ function markersIn(names: readonly string[]): number[] {
 }
 
 function create(log: DirectoryOfLog, offset: number): void {
-  try {
-    log.disk.open(pathOf(log, offset), { create: true }).close()
-  } catch (error) {
-    // A log works without a marker, and a full disk must not stop its retention.
-    if (!(error instanceof DiskError)) throw error
-  }
+  createMarker(log, `${START_MARKER_PREFIX}${offset}`)
 }
 
 function pathOf({ directory }: DirectoryOfLog, offset: number): string {

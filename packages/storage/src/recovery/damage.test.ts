@@ -252,19 +252,14 @@ test('recovery retains all records of a Kafka log that was compacted beyond its 
 test('a segment missing from the middle of a log is reported after a clean or unclean shutdown, and the other segments stay readable', async () => {
   const gone = '00000000000000000004'
   for (const cleanShutdown of [true, false]) {
-    for (const traces of [['index', 'timeindex', 'snapshot'], ['snapshot'], ['index']]) {
+    for (const traces of [['index', 'timeindex', 'snapshot'], ['snapshot'], ['index'], []]) {
       const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
-      const { disk, logger } = one.fixture
+      const { disk } = one.fixture
       for (const suffix of ['log', 'index', 'timeindex', 'snapshot']) {
         if (!traces.includes(suffix)) disk.remove(`${DIRECTORY}/${gone}.${suffix}`)
       }
       const log = await one.open({ cleanShutdown, recoveryPoint: 10 })
-      const lines = logger.lines.filter(({ message }) => message.includes('missing'))
-      const fields = { event: 'log.segment-missing', file: `${DIRECTORY}/${gone}.log`, position: 0, from: 4, to: 6 }
-      assert.deepEqual(
-        lines.map((line) => [line.level, line.fields]),
-        [['error', fields]],
-      )
+      assert.deepEqual(log.missing, [{ from: 4, to: 6 }])
       assert.deepEqual(await one.offsets(log, 0), [0, 1, 2, 3, 6, 7, 8, 9])
     }
   }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { DIRECTORY } from '../testing/log-fixture.ts'
 import { ProcessDisk } from '../testing/process-disk.ts'
 import { batchesAt, type Files, namesOf, SegmentFiles } from '../testing/segment-files.ts'
-import { finishInterruptedOperations } from './interrupted-operations.ts'
+import { finishInterruptedOperations, removeOrphans } from './interrupted-operations.ts'
 
 const [OLD, NEW] = [Buffer.from('old'), Buffer.from('new')]
 const BEFORE = { '0.log': batchesAt(0, 9), '0.index': OLD }
@@ -38,7 +38,8 @@ const ROWS: [name: string, found: Files, expected: Files][] = [
 ]
 
 async function finish(fixture: SegmentFiles): Promise<readonly string[]> {
-  const names = await fixture.finished(finishInterruptedOperations(fixture.options, fixture.names))
+  const finished = await fixture.finished(finishInterruptedOperations(fixture.options, fixture.names))
+  const names = removeOrphans(fixture.options, { names: finished, missing: [] })
   await fixture.time.run(1000)
   return names
 }

@@ -11,7 +11,8 @@
  *    files too, unless the originals are gone, which means that the `.cleaned` file belongs to a later compaction.
  * 4. A `.swap` index whose segment already has its final name: rename the index too.
  * 5. `.tmp`: a new version of a checkpoint was being written. The checkpoint itself is complete, so remove this file.
- * 6. An index without its segment: the segment was removed, but not yet the index. Remove the index.
+ * 6. An index without its segment: the segment was removed, but not yet the index. `removeOrphans` removes the index,
+ *    unless the segment is missing and may return.
  */
 import type { Disk, SyncQueue } from '@ottla/base/disk'
 import { batchLastOffset } from '@ottla/protocol/records'
@@ -30,6 +31,7 @@ import {
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
+import type { OffsetRange } from '../files/segment-markers.ts'
 import { scanBatches } from '../segment/batch-scan.ts'
 
 const INDEX_SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUMS_SUFFIX]
@@ -52,7 +54,7 @@ export async function finishInterruptedOperations(
   names: readonly string[],
 ): Promise<readonly string[]> {
   const { disk, directory, removals } = options
-  if (names.every((name) => !isLeftover(name)) && orphansIn(names).length === 0) return names
+  if (names.every((name) => !isLeftover(name))) return names
   removals.remove(names.filter((name) => name.endsWith(DELETED_SUFFIX)).map((name) => `${directory}/${name}`))
   const unfinished = await unfinishedSwaps(disk, directory, names)
   const swaps = names.filter((name) => name.endsWith(SWAP_SUFFIX))
@@ -70,7 +72,6 @@ export async function finishInterruptedOperations(
     if (name.endsWith(SWAP_SUFFIX))
       disk.rename(`${directory}/${name}`, `${directory}/${name.slice(0, -SWAP_SUFFIX.length)}`)
   }
-  removeOrphans(disk, directory)
   return fileNamesIn(disk, directory)
 }
 
@@ -134,8 +135,15 @@ async function lastOffsetOf(disk: Disk, path: string): Promise<number> {
   }
 }
 
-function removeOrphans(disk: Disk, directory: string): void {
-  for (const name of orphansIn(fileNamesIn(disk, directory))) disk.remove(`${directory}/${name}`)
+/** Returns the remaining names, or `names` itself if nothing was removed. */
+export function removeOrphans(
+  { disk, directory }: Pick<DirectoryOfLog, 'disk' | 'directory'>,
+  { names, missing }: { readonly names: readonly string[]; readonly missing: readonly OffsetRange[] },
+): readonly string[] {
+  const isMissing = (offset: number): boolean => missing.some(({ from, to }) => from <= offset && offset < to)
+  const orphans = orphansIn(names).filter((name) => !isMissing(offsetOf(name)))
+  for (const name of orphans) disk.remove(`${directory}/${name}`)
+  return orphans.length === 0 ? names : fileNamesIn(disk, directory)
 }
 
 /** Returns the index files whose segment does not exist. */

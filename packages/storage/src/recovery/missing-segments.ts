@@ -1,128 +1,170 @@
 /**
- * Detects, when a log is opened, that a segment in the middle of the log is missing. No file records the number of
- * segments, and Kafka's compaction also leaves offset gaps. But when a `.log` file is lost, its indexes and producer
- * snapshot usually remain. If such orphans exist, the end of the preceding segment is read. Only a gap at exactly that
- * offset is treated as a lost segment, because an interrupted deletion and a clean shutdown also leave orphaned files.
- *
- * If a segment in the middle has lost all its files, only `ottla log verify` detects it. The loss of the oldest segments
- * shows by the start marker (files/start-marker.ts).
+ * Finds the offsets that a log should have, but that are in none of its segments. A log begins at its recorded start
+ * offset, and each segment ends where the next one begins, even after a compaction. So anything else is a loss, whatever
+ * other files were lost with it. The markers (files/segment-markers.ts) save reading the segments' ends, and name the
+ * newest segment. Changes no file.
  */
-
+import type { Disk } from '@ottla/base/disk'
 import { batchLastOffset } from '@ottla/protocol/records'
 import {
-  DELETED_SUFFIX,
+  CHECKSUMS_SUFFIX,
   fileName,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
-  offsetInName,
   SNAPSHOT_SUFFIX,
-  SWAP_SUFFIX,
   segmentOffsetsIn,
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
+import { type OffsetRange, segmentMarkersIn } from '../files/segment-markers.ts'
 import { markedStartIn } from '../files/start-marker.ts'
-import type { LogFiles } from '../segment/log-files.ts'
-import type { Segment } from '../segment/segment.ts'
+import { LOOKUP_BYTES, scanBatches } from '../segment/batch-scan.ts'
+import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
 
-const TRACES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, SNAPSHOT_SUFFIX]
+const TRACES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUMS_SUFFIX, SNAPSHOT_SUFFIX]
 
-export interface MissingSegment {
-  readonly baseOffset: number
-  /** The end offset of the preceding segment. */
-  readonly from: number
-  /** The base offset of the following segment. */
-  readonly to: number
+export interface Losses {
+  /** The gaps before the newest segment, in ascending order. Each ends at the base offset of a segment. */
+  readonly missing: readonly OffsetRange[]
+  /** The offsets of the newest segments, if they are lost. Only a clean shutdown makes `to` less than Infinity. */
+  readonly lostEnd: OffsetRange | null
+  /** Whether the log has any segment. */
+  readonly areSomeLeft: boolean
 }
 
-/**
- * Returns the offsets of files whose segment does not exist. `names` must have been listed before
- * finishInterruptedOperations.
- */
-export function tracesIn(names: readonly string[]): number[] {
-  const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
-  const offsets = names.flatMap((name) => TRACES.map((suffix) => offsetInName(name, suffix)))
-  return [...new Set(offsets)].filter((offset) => offset !== null).filter((offset) => !segments.has(offset))
+/** What the owner has recorded outside the log's directory. */
+export interface RecordedLog {
+  /** The log must have all records from here on, unless its start marker is higher. Default: only the marker counts. */
+  readonly startOffset?: number | undefined
+  /** The log as a clean shutdown has left it. */
+  readonly atShutdown?:
+    | { readonly logEndOffset: number; readonly segments: readonly { readonly baseOffset: number }[] }
+    | undefined
 }
 
-/**
- * Returns the base offset of the first lost segment that precedes an existing segment, or null. Only file names are
- * checked. A segment is lost if its offset index remains, and no interrupted deletion or compaction accounts for the
- * missing `.log` file. Recovery itself truncates at a gap above the recovery point.
- */
-export function lostSegmentIn(
-  names: readonly string[],
-  { logStartOffset, recoveryPoint }: { readonly logStartOffset: number; readonly recoveryPoint: number },
-): number | null {
-  const segments = segmentOffsetsIn(names)
-  const all = new Set(names)
-  const isSwapping = names.some((name) => name.endsWith(SWAP_SUFFIX))
-  // Ignore `.deleted` segments that a finished compaction replaced. They remain on disk for a while, with their own
-  // index files.
-  const isOldSource = (name: string): boolean =>
-    !isSwapping && name.endsWith(DELETED_SUFFIX) && all.has(name.replace(LOG_SUFFIX, OFFSET_INDEX_SUFFIX))
-  const withLogFile = new Set(
-    names.filter((name) => name.includes(LOG_SUFFIX) && !isOldSource(name)).map((name) => Number.parseInt(name, 10)),
-  )
-  const lost = names
-    .flatMap((name) => offsetInName(name, OFFSET_INDEX_SUFFIX) ?? [])
-    .filter((offset) => !withLogFile.has(offset) && (offset < recoveryPoint || offset < segments[0]!))
-    .filter((offset) => (segments.find((base) => base > offset) ?? -1) > logStartOffset)
-  return lost.length === 0 ? null : Math.min(...lost)
+export interface FoundLog {
+  readonly disk: Disk
+  readonly directory: string
+  /** The names of the files, with no swap in progress. */
+  readonly names: readonly string[]
+  /** Whether `.deleted` files were found that no compaction can have left. */
+  readonly hasDeleted: boolean
+  readonly cleanShutdown: boolean
+  readonly recoveryPoint: number
+  readonly logStartOffset: number
+  /** Kafka's compaction may have left gaps below this offset. */
+  readonly compactedOffset: number
+  readonly recorded?: RecordedLog | undefined
 }
 
-/**
- * Returns the offset at which the log should start if its oldest segments are missing, and otherwise null. Only file
- * names are checked. Without a start marker, as in a log of an earlier release, the checkpointed start offset may lag
- * behind a recent deletion, whose `.deleted` files then show that.
- */
-export function lostStartIn(names: readonly string[], checkpointedStart: number | undefined): number | null {
+/** Rejects with DiskError. */
+export async function findLosses(log: FoundLog): Promise<Losses> {
+  const segments = segmentOffsetsIn(log.names)
+  const markers = segmentMarkersIn(log.names)
+  if (segments.length === 0)
+    return {
+      missing: [],
+      lostEnd: markers.length > 0 ? { from: log.logStartOffset, to: Infinity } : null,
+      areSomeLeft: false,
+    }
+  const gaps = [...missingStart(log, { segments, markers }), ...(await gapsBetween(log, { segments, markers }))]
+  const lostEnd = await lostEndOf(log, { segments, markers })
+  return { missing: rangesFrom(gaps, log.logStartOffset), lostEnd, areSomeLeft: true }
+}
+
+/** The parts of the ranges that are at or above the offset. */
+export function rangesFrom(ranges: readonly OffsetRange[], offset: number): OffsetRange[] {
+  return ranges.filter(({ to }) => to > offset).map(({ from, to }) => ({ from: Math.max(from, offset), to }))
+}
+
+interface Layout {
+  readonly segments: readonly number[]
+  readonly markers: readonly OffsetRange[]
+}
+
+function missingStart({ names, hasDeleted, recorded = {} }: FoundLog, { segments, markers }: Layout): OffsetRange[] {
+  const to = segments[0]!
+  // Segments that begin beyond the old end were imported from another log.
+  if (to > (recorded.atShutdown?.logEndOffset ?? Infinity)) return []
   const marked = markedStartIn(names)
-  if (marked === null && (checkpointedStart === undefined || names.some((name) => name.endsWith(DELETED_SUFFIX))))
-    return null
-  if (marked !== null && names.includes(fileName(marked, LOG_SUFFIX) + DELETED_SUFFIX)) return null
-  const expected = Math.max(marked ?? 0, checkpointedStart ?? 0)
-  return (segmentOffsetsIn(names)[0] ?? 0) > expected ? expected : null
+  // A log of an earlier release may have no marker, and its checkpoint may lag behind a recent deletion.
+  if (marked === null && markers.length === 0 && hasDeleted) return []
+  const from = marked === null ? (recorded.startOffset ?? to) : Math.max(marked, recorded.startOffset ?? 0)
+  return from < to ? [{ from, to }] : []
 }
 
-/**
- * Finds the gaps that lost segments have left. A segment is read only if one of the `traces` follows it. Rejects with
- * DiskError or CorruptLogError.
- */
-export async function findMissing(
-  segments: readonly Segment[],
-  traces: readonly number[],
-  options: { readonly logFiles: LogFiles; readonly indexIntervalBytes: number },
-): Promise<MissingSegment[]> {
-  const missing: MissingSegment[] = []
-  for (const [index, segment] of segments.entries()) {
-    const to = segments[index + 1]?.baseOffset ?? segment.baseOffset
-    const own = traces.filter((offset) => offset > segment.baseOffset && offset < to)
-    if (own.length === 0) continue
-    const from = await endOffsetOf(segment, options)
-    const gone = own.filter((offset) => offset >= from)
-    if (gone.length > 0) missing.push({ baseOffset: Math.min(...gone), from, to })
+async function gapsBetween(log: FoundLog, { segments, markers }: Layout): Promise<OffsetRange[]> {
+  const { disk, directory, cleanShutdown, recoveryPoint } = log
+  const markersTo = Map.groupBy(markers, ({ to }) => to)
+  // A crash can leave a gap in the records that were not durable yet. Recovery truncates the log there.
+  const durableOffset = cleanShutdown ? Infinity : markers.reduce((max, { to }) => Math.max(max, to), recoveryPoint)
+  const gaps: OffsetRange[] = []
+  for (const [index, to] of segments.slice(1).entries()) {
+    const baseOffset = segments[index]!
+    const marked = markersTo.get(to)?.map(({ from }) => from) ?? []
+    if (marked.includes(baseOffset) || baseOffset >= durableOffset) continue
+    const { endOffset: from, isWhole } = await endOf(log, { from: baseOffset, to })
+    const isDurable = from < durableOffset || (from > baseOffset && markersTo.has(from))
+    // An earlier release merges segments without changing their markers.
+    if (from >= to || !isDurable || marked.some((offset) => offset > baseOffset && offset < from)) continue
+    // An empty first segment is that of the new log into whose directory the others were imported.
+    if (from === segments[0] && cleanShutdown && marked.length === 0) continue
+    const isKafkas = to <= log.compactedOffset && !disk.exists(`${directory}/${fileName(baseOffset, CHECKSUMS_SUFFIX)}`)
+    const hasTrace = tracesOf(log, markers).some((offset) => offset >= from && offset > baseOffset && offset < to)
+    if (hasTrace || (isWhole && !isKafkas)) gaps.push({ from, to })
   }
-  return missing
+  return gaps
 }
 
-async function endOffsetOf(
-  segment: Segment,
-  { logFiles, indexIntervalBytes }: { logFiles: LogFiles; indexIntervalBytes: number },
-): Promise<number> {
-  await logFiles.openSegments.acquire(segment, indexIntervalBytes)
+/** The offsets at which any file shows that a segment has begun. */
+function tracesOf({ names }: FoundLog, markers: readonly OffsetRange[]): number[] {
+  return [
+    ...TRACES.flatMap((suffix) => segmentOffsetsIn(names, suffix)),
+    ...markers.flatMap(({ from, to }) => [from, to]),
+  ]
+}
+
+async function lostEndOf(log: FoundLog, { segments, markers }: Layout): Promise<OffsetRange | null> {
+  const { cleanShutdown, recoveryPoint, recorded: { atShutdown } = {} } = log
+  const last = segments.at(-1)!
+  const known = [
+    ...markers.flatMap(({ from, to }) => [from, to]),
+    ...(atShutdown?.segments ?? []).map((one) => one.baseOffset),
+  ]
+  if (known.every((offset) => offset <= last)) return null
+  const { endOffset: from } = await endOf(log, { from: last, to: Infinity })
+  // An earlier release truncates a log without changing its markers.
+  if (from === last || !known.includes(from)) return null
+  return { from, to: cleanShutdown ? Math.max(from, atShutdown?.logEndOffset ?? recoveryPoint) : Infinity }
+}
+
+/** Reads the end of the segment at `from`, and all of it unless it ends at `to`. A corrupt segment is not whole. */
+async function endOf(log: FoundLog, { from, to }: OffsetRange): Promise<{ endOffset: number; isWhole: boolean }> {
+  const indexed = await lastIndexedPosition(log, from)
+  const file = log.disk.open(`${log.directory}/${fileName(from, LOG_SUFFIX)}`, { readOnly: true })
   try {
-    // Fall back to scanning from the start of the segment, because a crash may have torn the last indexed batch.
-    for (const from of [segment.offsetIndex.lastPosition, 0]) {
-      let endOffset = segment.baseOffset
-      await segment.scan({ from, to: segment.bytes, depth: 'headers' }, (buffer, at) => {
+    const bytes = file.size()
+    for (let position = indexed < bytes ? indexed : 0; ; position = 0) {
+      let endOffset = from
+      const range = { from: position, to: bytes, depth: 'headers', firstBytes: LOOKUP_BYTES } as const
+      const end = await scanBatches(file, range, (buffer, at) => {
         endOffset = batchLastOffset(buffer, at) + 1
         return true
       })
-      if (endOffset > segment.baseOffset) return endOffset
+      if (position === 0 || endOffset === to) return { endOffset, isWhole: end === bytes }
     }
-    return segment.baseOffset
   } finally {
-    logFiles.openSegments.release(segment)
+    file.close()
   }
+}
+
+/** Only a hint, because a crash may have torn the index. */
+async function lastIndexedPosition({ disk, directory }: FoundLog, baseOffset: number): Promise<number> {
+  const path = `${directory}/${fileName(baseOffset, OFFSET_INDEX_SUFFIX)}`
+  const bytes = disk.stat(path)?.size ?? 0
+  if (bytes < OFFSET_ENTRY_BYTES) return 0
+  const file = disk.open(path, { readOnly: true })
+  const entry = Buffer.allocUnsafe(OFFSET_ENTRY_BYTES).fill(0)
+  await file.read(entry, bytes - OFFSET_ENTRY_BYTES).finally(() => file.close())
+  return entry.readUInt32BE(OFFSET_ENTRY_BYTES / 2)
 }

@@ -126,7 +126,7 @@ function filesAtRisk(fixture: SegmentFiles, activeOffset: number): string[] {
   const isSame = (name: string): boolean =>
     durableFiles[name] !== undefined && files[name]?.equals(durableFiles[name]) === true
   const isRebuilt = (name: string): boolean =>
-    new RegExp(`^${activeOffset}\\.(time)?index$|\\.(checksums|tmp)$`).test(name)
+    new RegExp(`^${activeOffset}\\.(time)?index$|\\.(checksums|tmp)$|^\\.ottla_segment_`).test(name)
   return Object.keys({ ...files, ...durableFiles }).filter((name) => !isSame(name) && !isRebuilt(name))
 }
 
@@ -144,7 +144,7 @@ function setUp(changes: Changes, options: Partial<RecoveryOptions>, isUnreadable
     leaderEpochs: LeaderEpochs.load(ports, DIRECTORY),
     snapshots: new ProducerSnapshots(disk, DIRECTORY),
   }
-  const state = { cleanShutdown: false, recoveryPoint: 16, logStartOffset: 10, durableSegment: null, traces: [] }
+  const state = { cleanShutdown: false, recoveryPoint: 16, logStartOffset: 10, durableSegment: null, missing: [] }
   const settings = { wasInterrupted: false, indexIntervalBytes: 4096, retainsEarlierEpochs: false }
   const all = { ...ports, ...state, ...settings, names, logFiles: new LogFiles(ports), nowMs: NOW_MS, ...options }
   return { fixture, disk, files, derived, recover: () => fixture.finished(recoverLog(all, derived)) }
@@ -258,8 +258,8 @@ const ROWS: Row[] = [
   ['a log that ends below its recovery point is scanned again, without its checkpoint', MARKED, { recoveryPoint: 17 }, { scanned: 7, producers: WITHOUT_5, fsyncsMax: 11, removed: MARK, events: 'recovering-from-checkpoint flushed-records-lost' }],
   ['a second scan is fsynced even if it changes nothing', { ...NO_LOG, '0.log': NOTHING }, { ...CLEAN, recoveryPoint: 1, logStartOffset: 0 }, { ...EMPTY, range: '0-0', fsyncsMax: 2, events: 'last-segment-corrupt flushed-records-lost' }],
   ['the segments after a gap are removed, with their snapshots and epochs', { '12.log': batches('12:2') }, { recoveryPoint: 13 }, { range: '10-13', epochs: '1@10 2@12', producers: '5 10 11 12', scanned: 1, fsyncsMax: 3, atRisk: '14-at-0.damaged', removed: '14.log 14.snapshot', events: 'truncated-at-gap unflushed-records-lost' }],
-  ['a missing segment below the recovery point is reported', { '12.log': null }, { traces: [12] }, { atRisk: '10.index', events: 'segment-missing' }],
-  ['a missing segment at the recovery point is a gap', { '12.log': null, '10.snapshot': snapshot(5) }, { traces: [12], recoveryPoint: 12 }, { range: '10-12', epochs: '1@10', producers: '5 10 11', fsyncsMax: 3, atRisk: '12.snapshot 14-at-0.damaged', removed: '14.log 14.snapshot', events: 'truncated-at-gap unflushed-records-lost' }],
+  ['the segments after a missing one are retained, even beyond the recovery point', { '12.log': null, '10.snapshot': snapshot(5) }, { missing: [{ from: 12, to: 14 }], recoveryPoint: 12 }, { epochs: '1@10 3@14 4@15', producers: '5 10 11 14 15', scanned: 4, fsyncsMax: 7, atRisk: '12.snapshot' }],
+  ['a missing segment at the recovery point is a gap', { '12.log': null, '10.snapshot': snapshot(5) }, { recoveryPoint: 12 }, { range: '10-12', epochs: '1@10', producers: '5 10 11', fsyncsMax: 3, atRisk: '12.snapshot 14-at-0.damaged', removed: '14.log 14.snapshot', events: 'truncated-at-gap unflushed-records-lost' }],
 
   ['a snapshot beyond the end is removed durably', { '17.snapshot': snapshot(6) }, {}, { fsyncsMax: 1, removed: '17.snapshot' }],
   ['a torn snapshot is rebuilt from an earlier one', { '14.snapshot': NOTHING }, {}, { fsyncsMax: 3 }],

@@ -173,7 +173,12 @@ test('a segment deletion completed by recovery survives a power failure', async 
       await timers.settle()
       await synced
     }
-    fixture.disk.holdSyncs()
+    // The process is killed during the fsync that follows the renames of the segment's files.
+    const rename = fixture.disk.rename.bind(fixture.disk)
+    fixture.disk.rename = (from, to) => {
+      if (to.endsWith('.log.deleted')) fixture.disk.holdSyncs()
+      rename(from, to)
+    }
     void log.changes.removeOldest(1).catch(() => {})
     await timers.settle()
     fixture.disk.killProcess()

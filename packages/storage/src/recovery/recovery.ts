@@ -15,9 +15,8 @@
  *    invalid bytes, acknowledged records may be affected, so recovery first saves a copy of the data
  *    (damaged-files.ts).
  * 2. If a segment does not begin where its predecessor ends, it is deleted together with all later segments: the
- *    predecessor has lost batches that were never fsynced. Below the recovery point, and where the log is compacted,
- *    such a gap is not a loss, because Kafka's compaction leaves gaps. Ottla's compaction retains the last batch of a
- *    segment.
+ *    predecessor has lost batches that were never fsynced. A gap in the durable records stays. Either Kafka's
+ *    compaction has left it, or its segments are missing (missing-segments.ts) and may return.
  * 3. Checksums below the recovery point are verified only if another replica has the records. Without such a replica,
  *    truncating the log at one corrupt batch would permanently lose all later batches.
  * 4. If the log ends below its recovery point, either the log is corrupt or the checkpoint belongs to another log.
@@ -38,8 +37,15 @@ import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import { syncOrNote } from '../files/failed-sync-file.ts'
-import { fileName, LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import { LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
 import type { LeaderEpochs } from '../files/leader-epochs.ts'
+import {
+  createMarker,
+  type OffsetRange,
+  removeMarker,
+  segmentMarkerName,
+  segmentMarkersIn,
+} from '../files/segment-markers.ts'
 import { markedStartIn, moveStartMarker } from '../files/start-marker.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { type ProducerSnapshots, UNSTORED_BYTES_MAX } from '../producers/producer-snapshots.ts'
@@ -53,7 +59,6 @@ import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
 import { CorruptHeaders, type ExpectedBatches } from './corrupt-headers.ts'
 import { DamagedFiles } from './damaged-files.ts'
 import { isMisplaced, isNextBatch, isNextSegment, spansSectors } from './log-end.ts'
-import { findMissing } from './missing-segments.ts'
 import {
   isCheckpointOf,
   type RecoveryCheckpoint,
@@ -68,8 +73,8 @@ export interface RecoveryOptions {
   readonly names: readonly string[]
   /** Whether finishInterruptedOperations has made directory changes that are not durable yet. */
   readonly wasInterrupted: boolean
-  /** Possible base offsets of lost segments: see missing-segments.ts. */
-  readonly traces: readonly number[]
+  /** See `Losses`. */
+  readonly missing: readonly OffsetRange[]
   readonly logFiles: LogFiles
   readonly syncs: SyncQueue
   readonly logger: Logger
@@ -120,6 +125,8 @@ export interface RecoveredLog {
   readonly segments: Segment[]
   readonly logStartOffset: number
   readonly logEndOffset: number
+  /** See `Losses`. */
+  readonly missing: readonly OffsetRange[]
   /** Whether the log is empty, and its segment's directory entry may not be durable before the first sync round. */
   readonly isFirstSegmentEntryUnsynced: boolean
 }
@@ -147,6 +154,8 @@ class Recovery {
    * batches.
    */
   readonly #expected: ExpectedBatches | null
+  /** The names of the segment markers on the disk, with the base offset of the later segment. */
+  readonly #markers: Map<string, number>
   #recoveryPoint: number
   /** Whether files were changed, renamed or removed, and are not fsynced yet. */
   #hasUnsyncedChanges = false
@@ -159,6 +168,7 @@ class Recovery {
     const { expected = null, isReplicated = false } = options
     const leaderEpochMax = Math.max(expected?.leaderEpochMax ?? -1, derived.leaderEpochs.latestEpoch)
     this.#expected = expected !== null && isReplicated ? { ...expected, leaderEpochMax } : null
+    this.#markers = new Map(segmentMarkersIn(names).map((marker) => [segmentMarkerName(marker), marker.to]))
     this.#damagedFiles = new DamagedFiles(options)
     this.#segments = segmentOffsetsIn(names).map((base) => Segment.existing(logFiles, base))
   }
@@ -168,7 +178,6 @@ class Recovery {
     while (lostSegment !== null && (this.#segments.at(-1)?.baseOffset ?? -1) > lostSegment)
       await this.#removeLast(lostSegment)
     while (this.#segments.length > 1 && this.#isFirstSegmentObsolete()) await this.#drop(0)
-    await this.#reportMissing()
     let logEndOffset = -1
     if (this.#segments.length > 0) logEndOffset = await this.#readOrScan()
     if (logEndOffset < logStartOffset) {
@@ -176,6 +185,7 @@ class Recovery {
       logEndOffset = logStartOffset
     }
     this.#segments.at(-1)!.estimateCreation()
+    await this.#unmarkFrom(this.#segments.at(-1)!.baseOffset + 1)
     this.#markStart()
     const areSomeRemoved = this.#derived.snapshots.removeBeyond(logEndOffset)
     if (!this.#options.retainsEarlierEpochs) this.#derived.leaderEpochs.truncateFromStart(this.#startOffset())
@@ -184,14 +194,47 @@ class Recovery {
     const areDurable = areSame && this.#isDirectorySynced(logEndOffset)
     const isFirstSegmentEntryUnsynced = areSame && !areDurable && this.#isRecreatable(logEndOffset)
     if (!areDurable && !isFirstSegmentEntryUnsynced) await logFiles.syncNames()
-    return { segments: this.#segments, logStartOffset: this.#startOffset(), logEndOffset, isFirstSegmentEntryUnsynced }
+    this.#markSegments()
+    const range = { logStartOffset: this.#startOffset(), logEndOffset }
+    return { segments: this.#segments, ...range, missing: this.#missing, isFirstSegmentEntryUnsynced }
   }
 
-  /** The owner has accepted the segments that the log has, so the start marker follows them. */
+  /** The gaps that recovery has not truncated. */
+  get #missing(): OffsetRange[] {
+    return this.#options.missing.filter(({ to }) => this.#segments.some(({ baseOffset }) => baseOffset === to))
+  }
+
+  /** The offset from which the log should have segments. */
+  get #firstOffset(): number {
+    return Math.min(this.#segments[0]!.baseOffset, this.#missing[0]?.from ?? Infinity)
+  }
+
+  /** Called when all segments are durable. */
+  #markSegments(): void {
+    const { logFiles } = this.#options
+    const missing = this.#missing
+    for (const [index, { baseOffset: to }] of this.#segments.slice(1).entries()) {
+      const name = segmentMarkerName({ from: this.#segments[index]!.baseOffset, to }, missing)
+      if (!this.#markers.delete(name)) createMarker(logFiles, name)
+    }
+    for (const name of this.#markers.keys()) removeMarker(logFiles, name)
+  }
+
+  /** Durably removes the markers that name a segment at or after the offset, so that no recovery expects it. */
+  async #unmarkFrom(offset: number): Promise<void> {
+    const { logFiles } = this.#options
+    const names = [...this.#markers].flatMap(([name, to]) => (to >= offset ? [name] : []))
+    for (const name of names) {
+      removeMarker(logFiles, name)
+      this.#markers.delete(name)
+    }
+    if (names.length > 0) await logFiles.syncNames()
+  }
+
   #markStart(): void {
     const { names, logFiles, logStartOffset } = this.#options
     const marked = markedStartIn(names)
-    const { baseOffset } = this.#segments[0]!
+    const baseOffset = this.#firstOffset
     const isKnown = marked === null ? baseOffset <= logStartOffset : marked === baseOffset
     // No checkpoint may have the start of a log from an earlier release yet. Its first marker needs no fsync.
     if (isKnown && (marked !== null || this.#segments.length === 1)) return
@@ -233,22 +276,6 @@ class Recovery {
   #isRecreatable(logEndOffset: number): boolean {
     const { wasInterrupted, logStartOffset } = this.#options
     return !wasInterrupted && logEndOffset === logStartOffset && this.#segments[0]!.bytes === 0
-  }
-
-  /**
-   * Reports segments that are missing below the recovery point. Segments above the recovery point can be lost in any
-   * crash. The log serves the remaining segments.
-   */
-  async #reportMissing(): Promise<void> {
-    const { traces, directory, logger } = this.#options
-    for (const { baseOffset, from, to } of await findMissing(this.#segments, traces, this.#options)) {
-      if (from >= this.#recoveryPoint) continue
-      const file = `${directory}/${fileName(baseOffset, LOG_SUFFIX)}`
-      logger.error(
-        'A segment file is missing, so consumers will skip its records. If you have a backup, stop the broker and restore the file',
-        { event: 'log.segment-missing', file, position: 0, from, to },
-      )
-    }
   }
 
   /** Closes all files after an error, leaving the log on the disk unchanged. */
@@ -370,7 +397,7 @@ class Recovery {
     let isWhole = true
     for (let index = first; index < this.#segments.length && isWhole; index++) {
       const segment = this.#segments[index]!
-      if (index > first && !isNextSegment(segment.baseOffset, { logEndOffset, durableOffset: this.#durableOffset })) {
+      if (index > first && !this.#continues(segment, logEndOffset)) {
         await this.#truncateBefore(index, logEndOffset)
         break
       }
@@ -384,6 +411,11 @@ class Recovery {
     if (logEndOffset < this.#recoveryPoint) return this.#scanAgain(logEndOffset)
     await this.#makeDurable(first, logEndOffset)
     return logEndOffset
+  }
+
+  #continues({ baseOffset }: Segment, logEndOffset: number): boolean {
+    const followsGap = baseOffset > logEndOffset && this.#options.missing.some(({ to }) => to === baseOffset)
+    return followsGap || isNextSegment(baseOffset, { logEndOffset, durableOffset: this.#durableOffset })
   }
 
   /**
@@ -562,6 +594,7 @@ class Recovery {
 
   /** Deletes the last segment. Preserves the segment file if its records may have been acknowledged. */
   async #removeLast(logEndOffset: number): Promise<void> {
+    await this.#unmarkFrom(Math.min(logEndOffset, this.#segments.at(-1)!.baseOffset))
     await this.#damagedFiles.keepSegment(this.#segments.at(-1)!, logEndOffset)
     await this.#drop(this.#segments.length - 1)
   }
@@ -629,7 +662,7 @@ class Recovery {
   }
 
   #startOffset(): number {
-    return Math.max(this.#options.logStartOffset, this.#segments[0]!.baseOffset)
+    return Math.max(this.#options.logStartOffset, this.#firstOffset)
   }
 
   #fields(): { directory: string } {

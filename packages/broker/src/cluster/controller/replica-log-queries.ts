@@ -273,5 +273,7 @@ function stateOf(
   if (error === 'TOPIC_AUTHORIZATION_FAILED') throw new ProtocolError(error)
   // The broker has not seen this leader epoch yet, or is opening or truncating the log, so a retry will soon succeed.
   if (error !== undefined) return error === 'KAFKA_STORAGE_ERROR' ? 'failed' : 'silent'
-  return { startOffset: start.offset, endOffset: end.offset, lastEpoch: end.leaderEpoch < 0 ? null : end.leaderEpoch }
+  const { offset: endOffset, leaderEpoch, missingCount } = end
+  const lastEpoch = leaderEpoch < 0 ? null : leaderEpoch
+  return { startOffset: start.offset, endOffset, lastEpoch, ...(missingCount > 0 && { missingCount }) }
 }

@@ -119,6 +119,25 @@ test('only a longer log competes with that of a damaged replica', () => {
   assert.deepEqual(contenders(partition, known), live)
 })
 
+test('of two logs with the same last record, the one with fewer missing offsets wins, even over the damaged replica', () => {
+  const live = [1, 2, 3, 4]
+  const lacking = (missingCount: number, endOffset = 9, lastEpoch = 5) => ({
+    startOffset: 0,
+    endOffset,
+    lastEpoch,
+    missingCount,
+  })
+  const states = statesOf([lacking(3), lacking(3), log(9), lacking(0, 9, 6)])
+  assert.deepEqual(contenders({ ...LEADERLESS, replicas: live, damagedReplica: 1 }, { live, states }), [1, 3])
+  assert.deepEqual(contenders({ ...LEADERLESS, replicas: live, damagedReplica: 3 }, { live, states }), [3])
+  assert.equal(elected([lacking(3), lacking(1), lacking(2)]), 2)
+  assert.equal(elected([log(8), lacking(3)]), 2, 'the shorter log would make the longer one truncate')
+  assert.equal(
+    describeReplicas(statesOf([lacking(3)])),
+    'broker 1 has offsets 0 to 8 except 3, the last in leader epoch 5',
+  )
+})
+
 const LEADERLESS = { index: 0, replicas: [1, 2, 3], isr: [], leader: -1, leaderEpoch: 6, partitionEpoch: 1 }
 const statesOf = (states: readonly ReplicaState[]) => ({
   leaderEpoch: 6,

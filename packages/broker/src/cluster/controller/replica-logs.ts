@@ -8,7 +8,9 @@
  * 2. Replicas on live brokers that did not respond in time rank next, because they may have records.
  * 3. Replicas without records rank last, ordered by end offset.
  *
- * Ties are broken by the higher log start offset. A replica whose log has failed cannot lead.
+ * Ties are broken by fewer missing offsets, and then by the higher log start offset, which only a deletion raises. The
+ * end counts first, because a follower truncates what its leader lacks there, but keeps what the leader lacks before it,
+ * and mends the leader later. A replica whose log has failed cannot lead.
  */
 import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { lastKnownElrOf, possibleLeaders } from './partition-change.ts'
@@ -18,6 +20,8 @@ export interface ReplicaLog {
   readonly endOffset: number
   /** The leader epoch of the last record; null if it is not known. */
   readonly lastEpoch: number | null
+  /** The number of offsets between the start and the end whose segments are missing. Default: 0. */
+  readonly missingCount?: number
 }
 
 /** `silent`: the replica did not respond in time. `failed`: its log is offline after a disk error. */
@@ -78,8 +82,9 @@ function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
 }
 
 /**
- * Returns the live replicas that may win an unclean election. A damaged replica has a prefix of the committed records,
- * so only a longer log can have more of them. A higher epoch alone may belong to records that were never committed.
+ * Returns the live replicas that may win an unclean election. A damaged replica ends within the committed records, so
+ * only a longer log can have more of them, or one with the same last record. A higher epoch alone may belong to records
+ * that were never committed.
  */
 export function contenders(
   { damagedReplica = -1 }: PartitionImage,
@@ -89,7 +94,11 @@ export function contenders(
   if (typeof damaged !== 'object' || !live.includes(damagedReplica)) return live
   return live.filter((id) => {
     const state = states.get(id)
-    return id === damagedReplica || (typeof state === 'object' && state.endOffset > damaged.endOffset)
+    if (id === damagedReplica || typeof state !== 'object') return id === damagedReplica
+    const hasSameEnd = state.endOffset === damaged.endOffset && state.lastEpoch === damaged.lastEpoch
+    return (
+      state.endOffset > damaged.endOffset || (hasSameEnd && (state.missingCount ?? 0) < (damaged.missingCount ?? 0))
+    )
   })
 }
 
@@ -124,15 +133,15 @@ export function describeReplicas({ states }: ReplicaStates, elected?: number): s
 function describeState(state: ReplicaState): string {
   if (state === 'silent') return 'did not respond'
   if (state === 'failed') return 'has an offline log'
-  const { startOffset, endOffset, lastEpoch } = state
+  const { startOffset, endOffset, lastEpoch, missingCount = 0 } = state
   if (endOffset <= startOffset)
     return endOffset === 0 ? 'has no records' : `has no records, and ends at offset ${endOffset}`
   const epoch = lastEpoch === null ? '' : `, the last in leader epoch ${lastEpoch}`
-  return `has offsets ${startOffset} to ${endOffset - 1}${epoch}`
+  return `has offsets ${startOffset} to ${endOffset - 1}${missingCount > 0 ? ` except ${missingCount}` : ''}${epoch}`
 }
 
 /** Ranks are compared lexicographically. */
-type Rank = readonly [kind: number, epoch: number, endOffset: number, startOffset: number]
+type Rank = readonly [kind: number, epoch: number, endOffset: number, wholeness: number, startOffset: number]
 
 function ranking(states: readonly ReplicaState[]): (state: ReplicaState) => Rank {
   const logs = states.filter((state) => typeof state === 'object')
@@ -140,13 +149,13 @@ function ranking(states: readonly ReplicaState[]): (state: ReplicaState) => Rank
   const withRecords = logs.filter(({ endOffset }) => endOffset > deletedBelow)
   const areEpochsKnown = withRecords.every(({ lastEpoch }) => lastEpoch !== null)
   return (state) => {
-    if (typeof state === 'string') return [1, 0, 0, 0]
-    const { startOffset, endOffset, lastEpoch } = state
-    if (!withRecords.includes(state)) return [0, 0, endOffset, startOffset]
-    return [2, areEpochsKnown ? lastEpoch! : 0, endOffset, startOffset]
+    if (typeof state === 'string') return [1, 0, 0, 0, 0]
+    const { startOffset, endOffset, lastEpoch, missingCount = 0 } = state
+    if (!withRecords.includes(state)) return [0, 0, endOffset, 0, startOffset]
+    return [2, areEpochsKnown ? lastEpoch! : 0, endOffset, -missingCount, startOffset]
   }
 }
 
 function compare(left: Rank, right: Rank): number {
-  return left[0] - right[0] || left[1] - right[1] || left[2] - right[2] || left[3] - right[3]
+  return left[0] - right[0] || left[1] - right[1] || left[2] - right[2] || left[3] - right[3] || left[4] - right[4]
 }

@@ -505,6 +505,8 @@ function resultOf(
   if (divergingEpoch) response.divergingEpoch = divergingEpoch
   const segmentAge = fetch.isFollower ? partition.reads.ageOf(lease, target.requested.readOffset) : null
   if (segmentAge !== null) response.segmentAge = segmentAge
+  const gap = fetch.isFollower ? partition.reads.gapFrom(target.requested.readOffset) : undefined
+  if (gap !== undefined && gap.from <= target.requested.readOffset) response.missingEnd = gap.to
   return { target, partition, response, lease }
 }
 

@@ -114,4 +114,6 @@ export interface LeaderMarks extends LeaderHistory {
    * version does not report it.
    */
   readonly segmentAge?: SegmentAge
+  /** If the leader's segments are missing at the fetch offset, the offset at which its log continues. Otherwise −1. */
+  readonly missingEnd?: number
 }

@@ -370,7 +370,7 @@ export class FollowerRole implements FollowingLog {
    * with a higher leader epoch than the followed leader's: a later leader wrote that batch, so the sender is now a
    * follower and may have truncated the records that it sent earlier (KAFKA-18723).
    */
-  #appendAll(buffers: readonly Buffer[], { segmentAge }: LeaderMarks): void {
+  #appendAll(buffers: readonly Buffer[], { segmentAge, missingEnd = -1 }: LeaderMarks): void {
     const { log, leaderEpoch } = this.#host
     let age = segmentAge !== undefined && segmentAge.appendAgeMs >= 0 ? segmentAge : null
     for (const buffer of buffers) {
@@ -380,6 +380,7 @@ export class FollowerRole implements FollowingLog {
         if (next === BATCH_MALFORMED || !checkCrc(buffer, at)) throw new ProtocolError('CORRUPT_MESSAGE')
         if (batchLastOffset(buffer, at) < batchBaseOffset(buffer, at)) throw new ProtocolError('CORRUPT_MESSAGE')
         if (batchLeaderEpoch(buffer, at) > leaderEpoch) throw new ProtocolError('UNKNOWN_LEADER_EPOCH')
+        if (log.logEndOffset < missingEnd && missingEnd <= batchBaseOffset(buffer, at)) log.skipMissing(missingEnd)
         if (batchBaseOffset(buffer, at) >= log.logEndOffset) log.appendAsFollower(buffer, at, age)
         else if (batchLastOffset(buffer, at) >= log.logEndOffset) throw new ProtocolError('CORRUPT_MESSAGE')
         if (age?.isFromStart) age = { ...age, isFromStart: false }

@@ -5,6 +5,7 @@ import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol'
 import { ProbeDisks } from '@ottla/protocol/apis/10060-probe-disks.ts'
 import { ProbeReplica } from '@ottla/protocol/apis/10061-probe-replica.ts'
 import { failureDomains } from '../../cluster/controller/broker-hosts.ts'
+import type { PeerLog } from '../storage/gap-rules.ts'
 
 /** The maximum number of hosts with which a disk is compared. */
 const PEERS_MAX = 4
@@ -58,11 +59,23 @@ export class DiskPeers {
     return Promise.all(times)
   }
 
+  /** Resolves to the offsets of another replica, or to null if its log is not available. */
+  async logOf(brokerId: number, { topicId, index }: { topicId: string; index: number }): Promise<PeerLog | null> {
+    const response = await this.#probe(brokerId, { topicId, index, offset: Number.MAX_SAFE_INTEGER })
+    if (response === null || response.nextOffset < 0) return null
+    // An earlier version knows of no missing segments.
+    return response.log.endOffset < 0 ? { ...response.log, endOffset: Infinity } : response.log
+  }
+
+  #probe(brokerId: number, request: RequestInputOf<typeof ProbeReplica>) {
+    const { lines, timers } = this.#options
+    const ask = () => lines.send(brokerId, ProbeReplica, request).catch(() => null)
+    return withTimeout(ask, { timers, timeoutMs: READ_MS_MAX, onTimeout: () => null })
+  }
+
   /** Resolves to the offset up to which the other replica has read its batches, or to null if it has read none. */
   async check(brokerId: number, batch: RequestInputOf<typeof ProbeReplica>): Promise<number | null> {
-    const { lines, timers } = this.#options
-    const ask = () => lines.send(brokerId, ProbeReplica, batch).catch(() => null)
-    const response = await withTimeout(ask, { timers, timeoutMs: READ_MS_MAX, onTimeout: () => null })
+    const response = await this.#probe(brokerId, batch)
     return response !== null && response.nextOffset > batch.offset ? response.nextOffset : null
   }
 }

@@ -52,6 +52,7 @@ export class DiskWatch implements Disposable {
     const peers = new DiskPeers(options)
     this.#options = options
     this.#peers = peers
+    partitions.missingRecords.peers = peers
     this.#monitors = partitions.monitors
     this.#damaged = new DamagedReplicas({ brokerId, partitions, peers })
     this.#metadata = options.metadataWrites && new Stall(options.metadataWrites)

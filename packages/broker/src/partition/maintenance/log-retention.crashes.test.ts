@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
-import { fileNamesIn, lostStartIn } from '@ottla/storage'
 import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
 
 const DELAY_MS = 60_000
@@ -48,10 +47,10 @@ test('the acknowledged log start offset and the records above it survive a crash
     await one.time.run(30_000 + random.below(3) * DELAY_MS).catch(() => {})
     const reported = one.find('T').logStartOffset
     one.disk.crash()
-    assert.equal(lostStartIn(fileNamesIn(one.disk, '/data/t-0'), 0), null, 'retention does not look like missing files')
     await one.open(topics)
     const partition = one.find('T')
     partition.log.verify()
+    assert.deepEqual(partition.log.missing, [], 'retention does not look like missing files')
     assert.ok(partition.logStartOffset >= reported, `starts at ${partition.logStartOffset}, was ${reported}`)
     assert.equal(partition.logEndOffset, batches)
     const epoch = partition.log.leaderEpochs.epochAt(partition.logStartOffset)

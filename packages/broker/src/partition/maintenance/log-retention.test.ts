@@ -909,7 +909,7 @@ test('a stop or a truncation ends the deletions that were already decided', asyn
     await fill(one, 2)
     const { log } = one.find('T')
     one.partitions.keepRetention(one.config)
-    await one.time.run(30_005)
+    await one.time.run(30_015)
     assert.notEqual(log.changes.removal, null, name)
     interrupt(one)
     await one.time.run(1000)

@@ -96,7 +96,15 @@ function visiting(count: number, directories: readonly object[] = []) {
   const time = new FakeTime()
   const logs = Array.from({ length: count }, (_, index) => {
     const changes = { isPartlyTruncated: false }
-    return { directory: `${index}`, activeBaseOffset: 0, logEndOffset: 5, isUsable: true, changes }
+    return {
+      directory: `${index}`,
+      activeBaseOffset: 0,
+      segmentCount: 1,
+      missing: [],
+      logEndOffset: 5,
+      isUsable: true,
+      changes,
+    }
   })
   const [checked, emptied] = [[] as number[], [] as unknown[]]
   const stat = (path: string) => {

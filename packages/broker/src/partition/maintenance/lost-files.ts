@@ -6,14 +6,18 @@
  * Up to 500 logs are visited each second, sequentially. Each check costs one `stat` of the newest segment, and no
  * request waits for it. A log that has grown is checked at every visit, because it is acknowledging records. Idle logs
  * are checked in rotation. The journal files are checked too.
+ *
+ * If a log has sealed segments, its check costs another `stat`, of its directory. Each segment is checked only if that
+ * has changed. The log is also reopened when a missing segment has been put back.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Job, Timer, Timers } from '@ottla/base/time'
 import type { PartitionImage } from '@ottla/metadata'
-import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
+import { fileName, fileNamesIn, LOG_SUFFIX, type Log, segmentOffsetsIn } from '@ottla/storage'
 import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
 import type { Held } from '../held-partitions.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
+import { nullOnStorageFailure } from '../storage/storage-failures.ts'
 
 const INTERVAL_MS = 1000
 /** The maximum number of logs that are checked per interval. */
@@ -28,6 +32,8 @@ export interface LostFilesOptions {
   readonly timers: Timers
   /** Called when the directory's `meta.properties` was deleted. */
   readonly onEmptied: (directory: LogDirectory) => void
+  /** Called once in each interval. */
+  readonly onInterval?: () => void
 }
 
 export class LostFiles implements Disposable {
@@ -41,6 +47,10 @@ export class LostFiles implements Disposable {
   #idleRounds = 1
   /** The end offset of each log at its last visit. */
   readonly #endOffsets = new WeakMap<Log, number>()
+  /** The modification time that each log's directory had when all its segments were found. */
+  readonly #checkedNs = new WeakMap<Log, bigint>()
+  /** The files in each log's gaps at its last check, with their sizes. */
+  readonly #returning = new WeakMap<Log, string>()
   #checking: Job | null = null
 
   constructor(options: LostFilesOptions) {
@@ -54,6 +64,7 @@ export class LostFiles implements Disposable {
         if (directory.isEmptied) this.#options.onEmptied(directory)
         directory.journal?.checkFiles()
       }
+      this.#options.onInterval?.()
       this.#checking?.cancel()
       this.#checking = this.#options.timers.scheduler.run('background', { slices: this.#checkSome() })
       this.start()
@@ -65,6 +76,12 @@ export class LostFiles implements Disposable {
     this.#timer?.cancel()
   }
 
+  /** Checks all segments of the log now, and takes it offline if one is missing. */
+  async hasAllFiles(log: Log): Promise<boolean> {
+    await this.#options.timers.scheduler.finish('background', this.#checkFiles(log))
+    return log.isUsable
+  }
+
   *#checkSome(): Generator<void, void> {
     this.#round ??= this.#options.held()[Symbol.iterator]()
     for (let count = 0; count < LOGS_MAX; count++) {
@@ -73,7 +90,7 @@ export class LostFiles implements Disposable {
         this.#endRound()
         return
       }
-      this.#checkLog(next.value.partition.log)
+      yield* this.#checkLog(next.value.partition.log)
       yield
     }
   }
@@ -85,12 +102,46 @@ export class LostFiles implements Disposable {
     this.#visitedCount = 0
   }
 
-  #checkLog(log: Log): void {
+  *#checkLog(log: Log): Generator<void, void> {
     const isIdleCheckDue = (this.#roundCount + this.#visitedCount++) % this.#idleRounds === 0
     if (!isIdleCheckDue && this.#endOffsets.get(log) === log.logEndOffset) return
     this.#endOffsets.set(log, log.logEndOffset)
-    const path = log.isUsable ? lostFileOf(log, this.#options.disk) : null
+    yield* this.#checkFiles(log)
+    if (log.isUsable && log.missing.length > 0) nullOnStorageFailure(() => this.#checkReturned(log))
+  }
+
+  *#checkFiles(log: Log): Generator<void, void> {
+    const path = log.isUsable ? (lostFileOf(log, this.#options.disk) ?? (yield* this.#lostSealedFileOf(log))) : null
     if (path !== null) log.takeOffline(new DiskError(`"${path}" was removed while the broker was running`, 'ENOENT'))
+  }
+
+  *#lostSealedFileOf(log: Log): Generator<void, string | null> {
+    if (log.segmentCount === 1) return null
+    try {
+      const modifiedNs = this.#options.disk.stat(log.directory)?.modifiedNs ?? 0n
+      if (modifiedNs === this.#checkedNs.get(log)) return null
+      for (const path of log.removedFiles()) {
+        if (path !== null) return path
+        yield
+      }
+      if (log.isUsable) this.#checkedNs.set(log, modifiedNs)
+    } catch (error) {
+      // Other disk errors are ignored here, because the next read reports them.
+      if (!(error instanceof DiskError)) throw error
+    }
+    return null
+  }
+
+  /** A copy takes time, so the files must be the same in two checks. */
+  #checkReturned(log: Log): void {
+    const { disk } = this.#options
+    const paths = segmentOffsetsIn(fileNamesIn(disk, log.directory))
+      .filter((offset) => log.missing.some(({ from, to }) => from <= offset && offset < to))
+      .map((offset) => `${log.directory}/${fileName(offset, LOG_SUFFIX)}`)
+    const found = paths.map((path) => `${path} ${disk.stat(path)?.size}`).join()
+    if (paths.length > 0 && found === this.#returning.get(log))
+      log.takeOffline(new DiskError(`"${paths[0]}" was put back, so the log is reopened`, 'EEXIST'))
+    this.#returning.set(log, found)
   }
 }
 

@@ -5,7 +5,7 @@
  */
 
 import type { Uuid } from '@ottla/metadata'
-import type { Log, ReadLease, ReadRequest, RetentionRules, TimestampOffset } from '@ottla/storage'
+import type { Log, OffsetRange, ReadLease, ReadRequest, RetentionRules, TimestampOffset } from '@ottla/storage'
 import type { History, LeaderRecovery } from '../partition-storage.ts'
 import type { TruncatedRecords } from '../storage/truncated-records.ts'
 import type { DisklessRecords } from './diskless-records.ts'
@@ -58,7 +58,7 @@ export interface TieredPartition {
     readonly recovery: TieredRecovery
   }
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
-  readonly reads: { failed(error: Error): void }
+  readonly reads: { failed(error: Error): void; isLost(gap: OffsetRange): boolean }
   readonly waiters: { wake(): void }
   /** See `LeadingEpochs.needAbove`. */
   readonly epochs: { needAbove(epoch: number): void }

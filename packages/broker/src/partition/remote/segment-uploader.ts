@@ -338,12 +338,14 @@ export class SegmentUploader {
 
   /** The oldest closed segment with records that are not uploaded. */
   #nextClosed(copiedEnd = this.#copiedEndOffset): Closed | null {
-    const { log, lastStableOffset } = this.#remote.partition
+    const { log, lastStableOffset, reads } = this.#remote.partition
     const segments = log.retainedSegments
     const index = segments.findIndex((_, at) => (segments[at + 1]?.baseOffset ?? Number.POSITIVE_INFINITY) > copiedEnd)
     const [segment, next] = [segments[index], segments[index + 1]]
     if (segment === undefined || next === undefined) return null
     if (next.baseOffset > Math.min(lastStableOffset, log.syncedOffset)) return null
+    // The manifest would hide a gap that another replica can still mend.
+    if (log.missing.some((gap) => gap.to > copiedEnd && gap.to <= next.baseOffset && !reads.isLost(gap))) return null
     return { baseOffset: segment.baseOffset, endOffset: next.baseOffset, bytes: segment.bytes, index }
   }
 

@@ -40,7 +40,7 @@ async function open({
   const copiedEndOffset = () => Promise.reject(calls.push('load the manifest'))
   const records = { remote: { reader, copiedEndOffset }, diskless: { load: async () => BATCH } }
   const storage = reader && ({ open: () => records } as unknown as RemoteStorage)
-  const reads = { failed: () => void calls.push('report') }
+  const reads = { failed: () => void calls.push('report'), isLost: () => false }
   const partition = {
     ...remote.partition,
     isLeader,

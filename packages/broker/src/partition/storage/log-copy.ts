@@ -12,7 +12,7 @@
 import { firstIndex } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile, type FileStat, type SyncQueue } from '@ottla/base/disk'
 import type { Timers } from '@ottla/base/time'
-import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
+import { fileName, LOG_SUFFIX, type Log, SEGMENT_MARKER_PREFIX } from '@ottla/storage'
 
 /**
  * The number of bytes that are copied and fsynced at a time. The fsyncs of producers wait for whatever the disk is
@@ -126,7 +126,7 @@ export class LogCopy {
     const { disk } = this.#options
     const [, digits, kind] = SEGMENT_FILE.exec(name) ?? []
     const baseOffset = Number(digits)
-    const wasSealed = baseOffset < log.activeBaseOffset
+    const wasSealed = baseOffset < log.activeBaseOffset || name.startsWith(SEGMENT_MARKER_PREFIX)
     if (!isLast && !wasSealed && kind !== 'log') return
     const stat = disk.stat(`${log.directory}/${name}`)
     if (stat === null) return await this.#remove(name, options)

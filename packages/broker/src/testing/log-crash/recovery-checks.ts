@@ -19,7 +19,11 @@ import {
   TIME_ENTRY_BYTES,
   TIME_INDEX_SUFFIX,
 } from '@ottla/storage'
-import { RECOVERY_CHECKPOINT_NAME, START_MARKER_PREFIX } from '@ottla/storage/testing/internals.ts'
+import {
+  RECOVERY_CHECKPOINT_NAME,
+  SEGMENT_MARKER_PREFIX,
+  START_MARKER_PREFIX,
+} from '@ottla/storage/testing/internals.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { LogModel, ModelRecord } from './log-model.ts'
 import type { LogProcess } from './log-process.ts'
@@ -171,6 +175,7 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
       PLAIN_FILES.includes(name) ||
       // This file identifies the newer directory if the partition has two (partition-directories.ts).
       name.startsWith('.ottla_created_after_') ||
+      name.startsWith(SEGMENT_MARKER_PREFIX) ||
       name.startsWith(START_MARKER_PREFIX) ||
       name.endsWith(DAMAGED_SUFFIX) ||
       name.endsWith('.incarnation') ||
