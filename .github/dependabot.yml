@@ -21,6 +21,13 @@ updates:
       # Otherwise an update to the next line of Node would hide the updates of this one.
       - dependency-name: 'node-*64'
         update-types: ['version-update:semver-major']
+      # These libraries are held at a version, which `npm run check` enforces.
+      # 1.10.8 takes three to five times as long for a checksum. Measure a later version before you take it.
+      - dependency-name: '@node-rs/crc32'
+        versions: ['>1.10.7']
+      # packages/protocol/src/records/lz4-decoder.ts uses the minified names of this version.
+      - dependency-name: '@foxglove/wasm-lz4'
+        versions: ['>1.0.2']
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/gcc, /.github/actions/tools]
     schedule:

@@ -1,13 +1,13 @@
 /**
- * Checks the rules of this project that Biome cannot: layers, module-level state, a few kinds of calls and spreads, and
- * whether docs/reference is up to date. Prints each finding as `file:line: rule: message`, with exit code 1. The
- * comment
- * `// tidy-ignore RULE: REASON` suppresses a rule for the next line.
+ * Checks the rules of this project that Biome cannot: layers, module-level state, a few kinds of calls and spreads, held
+ * versions, and whether docs/reference is up to date. Prints each finding as `file:line: rule: message`, with exit code
+ * 1. The comment `// tidy-ignore RULE: REASON` suppresses a rule for the next line.
  */
-import { readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { referenceFindings } from '../reference/main.ts'
 import { callFindings } from './calls.ts'
+import { heldVersionFindings } from './held-versions.ts'
 import { layerFindings, packageTableFindings } from './layers.ts'
 import { type Finding, readProject, type SourceUnit } from './source.ts'
 import { spreadFindings } from './spreads.ts'
@@ -28,9 +28,12 @@ export function tidyFindings(units: readonly SourceUnit[]): Finding[] {
 
 async function main(root: string): Promise<number> {
   const units = readProject(root)
+  const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+  const manifests = globSync(['package.json', 'packages/*/package.json'], { cwd: root })
   const findings = [
     ...tidyFindings(units),
-    ...packageTableFindings(readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8')),
+    ...packageTableFindings(read('ARCHITECTURE.md')),
+    ...heldVersionFindings(read('.github/dependabot.yml'), new Map(manifests.map((path) => [path, read(path)]))),
     ...(await referenceFindings(units, root)),
   ]
   for (const { path, line, rule, message } of findings) console.error(`${path}:${line}: ${rule}: ${message}`)

@@ -294,7 +294,7 @@ test('every unbundled module is declared as a dependency at the tested version',
   )
   const named = packed.files.flatMap(({ path }) => (path.endsWith('.cjs') ? packagesIn(path) : []))
   const loaded = named.filter((name) => !Object.hasOwn(peerDependencies, name))
-  // crc32c.ts and lz4-decoder.ts in packages/protocol/src/records explain why these dependencies are pinned.
+  // .github/dependabot.yml explains why these dependencies are pinned.
   const pinned = ['@node-rs/crc32', '@foxglove/wasm-lz4']
   const rangeOf = (name: string): string => `${pinned.includes(name) ? '' : '^'}${tested[name]}`
   assert.deepEqual(own, Object.fromEntries(loaded.map((name) => [name, rangeOf(name)])))
