@@ -54,15 +54,30 @@ test('resolves the same data directory from a properties file encoded in Latin-1
   rmSync(parent, { recursive: true })
 })
 
-test('a broker says so if it uses log.dirs instead of the empty directory of --data', async () => {
+test('--data wins over log.dirs, except as the default of the systemd unit, and the broker says which it uses', async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
-  const [configured, given] = [join(parent, 'configured'), join(parent, 'given')]
-  const args = ['--data', given, '--set', `log.dirs=${configured}`, '--listen', '127.0.0.1:0']
-  await using broker = new Child([OTTLA, 'start', ...args])
-  await broker.untilPrinted(/^ready/m)
-  assert.deepEqual(await broker.stop(), CLEAN_EXIT, broker.errors)
-  assert.match(broker.errors, /--data \S+given has no effect: .* uses \S+configured/)
-  assert.deepEqual([existsSync(configured), existsSync(given)], [true, false])
+  const [configured, ofUnit, scratch] = [join(parent, 'configured'), join(parent, 'ottla'), join(parent, 'scratch')]
+  const logOf = async (...args: string[]): Promise<string> => {
+    await using broker = new Child([
+      OTTLA,
+      'start',
+      ...args,
+      '--set',
+      `log.dirs=${configured}`,
+      '--listen',
+      '127.0.0.1:0',
+    ])
+    await broker.untilPrinted(/^ready/m)
+    assert.deepEqual(await broker.stop(), CLEAN_EXIT, broker.errors)
+    return broker.errors
+  }
+  mkdirSync(`${ofUnit}-identity`)
+  for (const _ of ['first start', 'restart']) {
+    const log = await logOf('--data', ofUnit, '--set', `cluster.id.file=${ofUnit}-identity/cluster.id`)
+    assert.match(log, /--data \S+ottla has no effect: .* uses \S+configured/)
+  }
+  assert.match(await logOf('--data', scratch), /log.dirs=\S+configured has no effect: .* in \S+scratch/)
+  assert.deepEqual([configured, ofUnit, scratch].map(existsSync), [true, false, true])
   rmSync(parent, { recursive: true })
 })
 

@@ -34,7 +34,7 @@ export const START_OPTIONS = {
   data: {
     type: 'string',
     value: 'DIR',
-    help: 'data directory (default ./data). The setting log.dirs takes precedence, unless DIR has data',
+    help: 'data directory, instead of the setting log.dirs (default ./data)',
   },
   memory: {
     type: 'boolean',

@@ -338,6 +338,7 @@ async function resolvedOptions(parsed: StartArguments): Promise<StartOptions> {
   const intended = withIntendedDirectory(resolved, {
     disk: new NodeDisk(),
     isShared: parsed.values.brokers !== undefined,
+    assignments: parsed.values.set ?? [],
   })
   if (resolved.dataDirectory !== undefined && intended !== resolved) {
     const used = intended.dataDirectory ?? configFor(intended).config.logDirs.join()

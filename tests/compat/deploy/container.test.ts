@@ -232,6 +232,10 @@ test('several brokers store their data in the directory that a mounted server.pr
   writeFileSync(file, 'log.dirs=/d')
   const { output } = await run(SCRIPT, [], { env: { ...env, OTTLA_BROKERS: '2', OTTLA_VOLUME: volume } })
   assert.equal(String(output), `--data ${volume} \n`, 'The directory must stay where earlier versions stored the data')
+  for (const given of [['--data', '/scratch'], ['--data=/scratch']]) {
+    const trial = await run(SCRIPT, given, { env: { ...env, OTTLA_BROKERS: '2', OTTLA_VOLUME: volume } })
+    assert.equal(String(trial.output), '--brokers 2 \n', 'No later --data must replace the given one')
+  }
 })
 
 test('a test broker advertises localhost, unless it is given an address', async () => {
