@@ -124,7 +124,7 @@ const OAUTH_SERVED =
 /** Returns why the setting is ignored with this value, or null if it takes effect. */
 export function reasonIgnored(key: string, value: string): string | null {
   if (isRemoved(key)) return 'Kafka has removed this setting'
-  if (key === OBSOLETE) return 'every new topic with three replicas gets min.insync.replicas=2'
+  if (key === OBSOLETE) return 'every topic with three replicas gets min.insync.replicas=2'
   const [, ofListener] = /^listener\.name\..+?\.(ssl\..+)$/.exec(key) ?? []
   if (SASL_SERVED.test(key) || OAUTH_SERVED.test(key) || CONNECTIONS_SERVED.test(key)) return null
   if (KERBEROS_SERVED.test(key)) return null

@@ -124,7 +124,6 @@ export async function etcd(page: ManualPage): Promise<void> {
       withClient(broker, async ({ connections }) => connections.brokers.size === 3),
     )
   await page.run('--replication-factor')
-  await page.run('min.insync.replicas')
 }
 
 export async function recoverMetadata(page: ManualPage): Promise<void> {

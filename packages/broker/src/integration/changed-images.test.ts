@@ -66,11 +66,12 @@ test('the controller makes the same reconciliation decision for an incrementally
     configs: new Map(image.configs),
     topicsById: new Map(image.topicsById),
   })
+  const config = brokerConfig({ 'min.insync.replicas': '2' })
   const decisions = new Set<boolean>()
   forImages('controller', (image, before) => {
-    const isNeeded = needsReconciling(before, image)
+    const isNeeded = needsReconciling(before, image, config)
     decisions.add(isNeeded)
-    assert.equal(isNeeded, needsReconciling(whole(before), whole(image)))
+    assert.equal(isNeeded, needsReconciling(whole(before), whole(image), config))
   })
   assert.equal(decisions.size, 2)
 })

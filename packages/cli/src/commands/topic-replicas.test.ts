@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type BalancedBroker, type BalancedPartition, TooFewBrokersError } from '@ottla/balance'
+import { openClient } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
 import { threeMachines } from '../testing/three-machines.ts'
 import { planReplicaCount } from './topic-replicas.ts'
 
@@ -71,7 +73,7 @@ test('reducing the replication factor removes a replica on a failed disk first',
   assert.deepEqual(planReplicaCount({ brokers, partitions }, { topic: 't', count: 2 })[0]!.replicas, [1, 3])
 })
 
-test('a topic that is raised to three replicas needs two in sync, like one that is created with three', async (t) => {
+test('a topic that is raised to three replicas needs two in sync, like one that is created with three', async () => {
   await using machines = await threeMachines()
   const { ottla, time } = machines
   await ottla('topic create created --replication-factor 3')
@@ -82,6 +84,28 @@ test('a topic that is raised to three replicas needs two in sync, like one that 
   for (const id of [2, 3]) await machines.stop(id)
   const blocked = await ottla('topic list --under-min-isr')
   assert.match(blocked, /created/)
-  t.todo('A topic that is raised to three replicas still needs only one in sync')
   assert.match(blocked, /raised/)
+})
+
+test('producers continue during a raise, after a return to two replicas, and with a minimum of their own', async () => {
+  await using machines = await threeMachines()
+  const { ottla, time, network } = machines
+  const ports = { clock: time, timers: time, network: network.join('application') }
+  const send = async (topic: string): Promise<number> => {
+    await using client = await openClient({ bootstrap: 'own:9092,host-2:9092,host-3:9092', ports })
+    await using producer = new Producer(client)
+    return (await producer.send(topic, { value: 'order' })).offset
+  }
+  await ottla('topic create back --replication-factor 2')
+  await ottla('topic create own --replication-factor 1 --config min.insync.replicas=1')
+  for (const topic of ['back', 'own']) {
+    await ottla(`topic alter ${topic} --replication-factor 3 --execute`)
+    assert.equal(await time.until(send(topic)), 0)
+  }
+  await time.run(5_000)
+  await ottla('topic alter back --replication-factor 2 --execute')
+  await time.run(5_000)
+  const [kept] = JSON.parse(await ottla('topic describe back --json'))[0].partitions[0].replicas.toSorted()
+  for (const id of [1, 2, 3]) if (id !== kept) await machines.stop(id)
+  for (const topic of ['back', 'own']) assert.equal(await time.until(send(topic)), 1)
 })

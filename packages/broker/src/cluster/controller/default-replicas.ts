@@ -12,7 +12,7 @@ import { placeableBrokers } from './placement.ts'
 
 const REPLICATION_FACTOR = 'default.replication.factor'
 const MIN_IN_SYNC = 'min.insync.replicas'
-const REPLICAS_MAX = 3
+export const REPLICAS_MAX = 3
 
 /** Returns the replication factor for a new topic whose creation request does not specify one. */
 export function defaultReplicas(image: MetadataImage, config: BrokerConfig): number {

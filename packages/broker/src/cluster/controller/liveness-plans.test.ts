@@ -42,6 +42,9 @@ import { type LivenessOptions, mayRejoinSoon, needsReconciling, planUnregisterBr
 
 const TOPIC = TOPIC_ID
 
+/** The brokers have a minimum, so topics get no automatic one (automatic-minimum.test.ts). */
+const configWith = (settings = {}) => loadConfig({ overrides: { 'min.insync.replicas': '1', ...settings } }).config
+
 /** Keyed by log directory id. */
 type Generations = { readonly [directory: string]: number }
 
@@ -59,11 +62,11 @@ class Metadata {
   #incarnations = 0
 
   constructor(settings: { [key: string]: string } = {}) {
-    this.#config = loadConfig({ overrides: settings }).config
+    this.#config = configWith(settings)
   }
 
   configure(settings: { [key: string]: string }): void {
-    this.#config = loadConfig({ overrides: settings }).config
+    this.#config = configWith(settings)
   }
 
   put(key: string, value: string | null): void {
@@ -164,6 +167,10 @@ class Metadata {
   partition(index = 0): [leader: number, isr: readonly number[], elr: readonly number[], leaderEpoch: number] {
     const { leader, isr, elr = [], leaderEpoch } = this.image.topicsById.get(TOPIC)!.partitions[index]!
     return [leader, isr, elr, leaderEpoch]
+  }
+
+  needsReconciling(before: MetadataImage): boolean {
+    return needsReconciling(before, this.image, this.#config)
   }
 
   inDoubt(): readonly number[] {
@@ -368,7 +375,7 @@ test('lowering min.insync.replicas clears the ELR, and raising the setting again
   assert.deepEqual(metadata.partition(), [1, [1], [2], 0])
   const before = metadata.image
   metadata.configureTopic({ 'min.insync.replicas': '1' })
-  assert.ok(needsReconciling(before, metadata.image))
+  assert.ok(metadata.needsReconciling(before))
   metadata.reconcile()
   assert.deepEqual(metadata.partition(), [1, [1], [], 0])
   metadata.configureTopic({})
@@ -396,7 +403,7 @@ test('reconciliation reaches the same final state if the controller fails over a
   for (let stopAfter = 0; stopAfter < 6; stopAfter++) {
     const metadata = cluster()
     metadata.dies(1)
-    const config = loadConfig({ overrides: {} }).config
+    const config = configWith()
     let commits = 0
     for (const set of livenessPlan(metadata.image, { config, isGraceOver: true, seenSessions: new Map() })) {
       if (commits++ < stopAfter) metadata.write(set)
@@ -423,29 +430,6 @@ test('internal topics gain replicas as brokers join, unless their replication fa
     assert.equal(partition!.replicas.length, expected)
     assert.deepEqual([partition!.leader, partition!.isr, partition!.leaderEpoch], [1, [1], 0])
     assert.equal(requiredInSync(partition!, 2), 1, 'the topic stays writable')
-  }
-})
-
-test('an internal topic needs two in-sync replicas from its third on, unless it or the brokers have a value', () => {
-  const ONE = { 'min.insync.replicas': '1' }
-  for (const [ofBrokers, ofTopic, expected] of [
-    [{}, {}, '2'],
-    [ONE, {}, undefined],
-    [{}, ONE, undefined],
-  ] as const) {
-    const metadata = new Metadata(ofBrokers)
-    metadata.come(1)
-    const sole = { replicas: [1], isr: [1] }
-    metadata.topicNamed('__consumer_offsets', [sole, sole])
-    metadata.configureTopic({ 'cleanup.policy': 'compact', ...ofTopic })
-    const topic = () => metadata.image.topicsById.get(TOPIC)!
-    const { configs } = topic()
-    const minimumWith = (id: number) => {
-      metadata.come(id)
-      return topic().defaults?.get('min.insync.replicas')
-    }
-    assert.deepEqual([2, 3, 4].map(minimumWith), [undefined, expected, expected])
-    assert.deepEqual([topic().configs, topic().partitions.length], [configs, 2])
   }
 })
 
@@ -647,14 +631,14 @@ test('needsReconciling returns true for every random metadata change that requir
       const before = metadata.image
       const change = random.below(changes.length)
       changes[change]!(metadata, 1 + random.below(3))
-      const isNeeded = needsReconciling(before, metadata.image)
+      const isNeeded = metadata.needsReconciling(before)
       const commits = metadata.reconcile()
       if (!isNeeded) assert.equal(commits, 0, `run ${run}: change ${change}`)
     }
   }
 })
 
-const CONFIG = loadConfig({ overrides: {} }).config
+const CONFIG = configWith()
 const AFTER_GRACE: LivenessOptions = { config: CONFIG, isGraceOver: true, seenSessions: new Map() }
 const IN_GRACE = { ...AFTER_GRACE, isGraceOver: false }
 const seen = (incarnation: string) => ({ ...IN_GRACE, seenSessions: new Map([[1, incarnation]]) })
@@ -957,19 +941,19 @@ const TRIGGERS: readonly [change: string, readonly ChangeSet[], isNeeded: boolea
 for (const [change, sets, isNeeded] of TRIGGERS) {
   test(`${change} needs ${isNeeded ? 'a' : 'no'} reconciliation`, () => {
     const before = written(emptyImage, [putPartitions(HEALTHY, OFFLINE), putTopic([])])
-    assert.equal(needsReconciling(before, written(before, sets)), isNeeded)
+    assert.equal(needsReconciling(before, written(before, sets), CONFIG), isNeeded)
   })
 }
 
 test('an added partition without a leader needs a reconciliation', () => {
   const before = clusterImage([{}])
   const topic = { ...before.topicsById.get(TOPIC)!, partitions: [HEALTHY, OFFLINE] }
-  assert.equal(needsReconciling(before, { ...before, topicsById: new Map([[TOPIC, topic]]) }), true)
+  assert.equal(needsReconciling(before, { ...before, topicsById: new Map([[TOPIC, topic]]) }, CONFIG), true)
 })
 
 test('a broker that cannot write loses only the leaderships that another replica can take, and stays in the ISR', () => {
   const image = clusterImage([{}, { leader: 3 }, { replicas: [1], isr: [1] }], { cannotWrite: [1] })
-  const options = { config: loadConfig({ overrides: {} }).config, isGraceOver: true, seenSessions: new Map() }
+  const options = { config: configWith(), isGraceOver: true, seenSessions: new Map() }
   const next = written(image, livenessPlan(image, options))
   assert.deepEqual(
     [0, 1, 2].map((index) => changedFields(partitionIn(image, index), partitionIn(next, index))),

@@ -36,7 +36,7 @@ import { assignmentOf, changePartition, possibleLeaders } from './partition-chan
 import { editPartitions, editPartitionsInSlices, electionRules, type PartitionEdit } from './partition-writes.ts'
 import { placeableBroker, spreadOverRacks } from './placement.ts'
 import type { Plan } from './plan.ts'
-import { planGrownDefaults } from './topic-defaults.ts'
+import { planAutomaticMinimum } from './topic-defaults.ts'
 
 /** The maximum number of partitions that an error message lists. */
 const NAMED_MAX = 3
@@ -70,16 +70,26 @@ export function* planLiveness(image: MetadataImage, options: LivenessOptions): G
   for (const broker of image.brokers.values()) {
     if (broker.fenced && isReady(image, broker)) return yield* planUnfence(image, broker, options)
   }
-  return planInternalReplicas(image, options)
+  const grown = planInternalReplicas(image, options)
+  if (grown.length > 0) return grown
+  const minimums: ChangeSet[] = []
+  for (const topic of image.topicsById.values()) {
+    const minimum = planAutomaticMinimum(topic, options.config)
+    if (minimum === null) continue
+    minimums.push(minimum)
+    yield
+  }
+  return minimums
 }
 
 /**
  * Whether `planLiveness` may return changes for `image`, given that it returned none for `before`. This is true if
  * brokers, sessions or settings have changed. Settings matter because unclean.leader.election.enable may give a
  * partition a leader, and min.insync.replicas or the ELR feature level may clear its ELR. It is also true if a
- * leaderless partition has changed, because an election may then be due (`election-scheduler.ts`).
+ * leaderless partition has changed, because an election may then be due (`election-scheduler.ts`), or if a topic
+ * has gained or lost its third replica.
  */
-export function needsReconciling(before: MetadataImage, image: MetadataImage): boolean {
+export function needsReconciling(before: MetadataImage, image: MetadataImage, config: BrokerConfig): boolean {
   const { brokers, sessions, features, configs, topicsById } = before
   if (image.brokers !== brokers || image.sessions !== sessions || image.features !== features) return true
   // A demotion also depends on the settings of its topic.
@@ -92,6 +102,7 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage): b
     const known = topicsById.get(id)
     const topic = image.topicsById.get(id)
     if (topic === undefined) return false
+    if (planAutomaticMinimum(topic, config) !== null) return true
     if (known?.configs === topic.configs) {
       return topic.partitions.some(
         ({ leader, partitionEpoch }, i) =>
@@ -207,8 +218,7 @@ function* planUnfence(
  * Internal topics are created with at most as many replicas as there were independent brokers. They gain replicas as
  * others join, up to the replication factor that a new topic would get now. The replicas are added through a
  * reassignment, so that the topics remain writable. A replica on an unregistered broker can never rejoin the ISR, so it
- * is replaced, or removed if there is no other broker. With its third replica, a topic gets the `min.insync.replicas` of
- * a new topic.
+ * is replaced, or removed if there is no other broker.
  */
 function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions): ChangeSet[] {
   const eligible = [...image.brokers.keys()].filter((id) => isEligible(image, id) && !isCordoned(image, id))
@@ -216,8 +226,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
   const brokerCount = independentCount(image, brokers)
   const rulesOf = electionRules(image, config)
   const internal = [...image.topicsById.values()].filter((topic) => wantedReplicas(topic, config, 1) !== null)
-  const minimums = new Map<Uuid, ChangeSet>()
-  const sets = editPartitions(
+  return editPartitions(
     image,
     (partition, topic) => {
       const { index } = partition
@@ -232,8 +241,6 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
       const known = (ids: readonly number[]) => ids.flatMap((id) => placeableBroker(image, id) ?? [])
       const added = spreadOverRacks(known(rotation), { beside: known(replicas), count: missing })
       const next = [...replicas, ...added]
-      const minimum = next.length > partition.replicas.length ? planGrownDefaults(topic, config, next.length) : null
-      if (minimum !== null) minimums.set(topic.id, minimum)
       const joiners = next.filter((id) => adding.includes(id) || added.includes(id))
       // Some of the new replicas replace replicas on unregistered brokers. They become full replicas immediately, so
       // that the number of replicas required to commit a record does not change.
@@ -243,8 +250,6 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
     },
     internal.map(({ id }) => id),
   )
-  // The defaults come first, because another controller could not detect that the topic has grown.
-  return [...minimums.values(), ...sets]
 }
 
 /**

@@ -57,7 +57,7 @@ export class Reconciler {
   /** Whether a reconciliation may be needed. */
   get isDue(): boolean {
     const { image } = this.#options.watcher
-    if (this.#reconciled === null || needsReconciling(this.#reconciled, image)) return true
+    if (this.#reconciled === null || needsReconciling(this.#reconciled, image, this.#options.config())) return true
     // Use this image as the baseline of the next comparison, because only consecutive images can be compared quickly.
     this.#reconciled = image
     return false
@@ -121,12 +121,12 @@ export class Reconciler {
   }
 
   async #reconcileLoop(): Promise<void> {
-    const { watcher, ended } = this.#options
+    const { watcher, ended, config } = this.#options
     while (!this.isOver) {
       let before = watcher.image
       await this.#reconcileWithRetry()
       const changed = watcher.until((image) => {
-        const isNeeded = needsReconciling(before, image)
+        const isNeeded = needsReconciling(before, image, config())
         before = image
         return isNeeded
       })

@@ -1,7 +1,7 @@
 /**
  * Pure functions that decide a topic's own defaults (`TopicImage.defaults`). Invariant: a topic's overrides contain
  * only what a client has written, and a request that omits a setting never removes a safeguard that the cluster has
- * chosen.
+ * chosen. The automatic `min.insync.replicas` follows the number of replicas.
  */
 import { type BrokerConfig, canonical, TOPIC_KEYS, TopicConfig, topicSettingsWith, violation } from '@ottla/config'
 import {
@@ -9,11 +9,12 @@ import {
   createdRevisionOf,
   encodeTopic,
   type MetadataImage,
+  type PartitionImage,
   type TopicImage,
   topicKey,
 } from '@ottla/metadata'
 import type { ConfigChange } from '../commands/controller-client.ts'
-import { defaultReplicas, replicationDefaults } from './default-replicas.ts'
+import { defaultReplicas, REPLICAS_MAX, replicationDefaults } from './default-replicas.ts'
 
 type Values = ReadonlyMap<string, string>
 
@@ -66,12 +67,22 @@ export function storedDefaults(configs: Values, defaults: Values): Values | unde
   return defaults.size > 0 || configs.has(MIN_IN_SYNC) ? defaults : undefined
 }
 
-/** Gives a topic that grows to this many replicas the defaults of a new one. Returns null if it needs none. */
-export function planGrownDefaults(topic: TopicImage, config: BrokerConfig, replicas: number): ChangeSet | null {
+/**
+ * Gives a topic the automatic `min.insync.replicas` of a new topic with as many replicas. Returns null if it has that.
+ * Nothing changes while its partitions differ, or while a move may still end with the former number of replicas.
+ */
+export function planAutomaticMinimum(topic: TopicImage, config: BrokerConfig): ChangeSet | null {
   const { id, name, revision, configs, partitions, tierId } = topic
-  const added = replicationDefaults(config, replicas)
-  if (added.size === 0 || configs.has(MIN_IN_SYNC) || topic.defaults?.has(MIN_IN_SYNC)) return null
-  const defaults = new Map([...(topic.defaults ?? []), ...added])
+  if (configs.has(MIN_IN_SYNC) || config.isSet(MIN_IN_SYNC)) return null
+  const hasMinimum = topic.defaults?.has(MIN_IN_SYNC) === true
+  const isOutdated = ({ replicas, addingReplicas = [], removingReplicas = [] }: PartitionImage): boolean =>
+    hasMinimum
+      ? replicas.length < REPLICAS_MAX
+      : replicas.length - Math.max(addingReplicas.length, removingReplicas.length) >= REPLICAS_MAX
+  if (!partitions.every(isOutdated)) return null
+  const changed = new Map([...(topic.defaults ?? []), ...replicationDefaults(config, REPLICAS_MAX)])
+  if (hasMinimum) changed.delete(MIN_IN_SYNC)
+  const defaults = storedDefaults(configs, changed)
   const createdRevision = createdRevisionOf(topic)
   const value = encodeTopic({ name, configs, defaults, partitionCount: partitions.length, createdRevision, tierId })
   return { ifRevision: [{ key: topicKey(id), revision }], puts: [{ key: topicKey(id), value }], deletes: [] }
