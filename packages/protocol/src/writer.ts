@@ -274,7 +274,7 @@ export class Writer {
   }
 
   #keepRange(range: FileRange): void {
-    if (this.#sizedDepth > 0 || range.readEvicted === undefined) failValue('bytes', range)
+    if (this.#sizedDepth > 0 || range.readCached === undefined) failValue('bytes', range)
     this.#endPart()
     this.#parts.push(range)
     this.#partsBytes += range.length

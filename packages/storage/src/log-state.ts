@@ -29,11 +29,6 @@ export interface LogObserver {
 
 /** The owner's part in the reads of records from segment files. */
 export interface ReadObserver {
-  /**
-   * Whether a read at this offset checks CRCs, and that offsets lie within the log. Otherwise that is left to the
-   * client.
-   */
-  isCheckedAt(offset: number): boolean
   /** Called before the read rejects. The log stays online. */
   faulted(fault: ReadFault): void
 }

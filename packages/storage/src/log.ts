@@ -64,13 +64,6 @@ import type { TailChunk } from './tail/tail-budget.ts'
 /** A segment is rolled early only while the disk has more free space than this. */
 const ROLL_BYTES_MIN = 4 * 1024 * 1024
 
-/**
- * Records that are in the tail are sent from their file if a reader lags by this many records, and receives this many
- * bytes.
- */
-const TAIL_RANGE_RECORDS_MIN = 64
-const TAIL_RANGE_BYTES_MIN = 256 * 1024
-
 /** The age of the leader's segment from which a follower copies. Unlike times, ages need no agreement of the clocks. */
 export interface SegmentAge {
   /** The time since the segment's last append. */
@@ -422,7 +415,6 @@ export class Log {
     const { active } = this.#segments
     const bytes = batchSize(chunk.buffer, from)
     active.addChecksum(chunk.buffer, from, active.bytes - bytes)
-    active.markChecked(active.bytes - bytes, active.bytes)
     chunk.publish(baseOffset, bytes)
     this.#writer.appended(active, chunk, from)
   }
@@ -544,7 +536,7 @@ export class Log {
     let offset = Math.max(from, this.logStartOffset)
     for (let maxBytes = LARGE_BLOCK_BYTES; maxBytes > 0 && this.isUsable && offset < this.writtenOffset;) {
       const { writtenOffset: maxOffset } = this
-      const lease = await this.#reads.read({ offset, maxOffset, maxBytes, minOneBatch: true, isChecked: true })
+      const lease = await this.#reads.read({ offset, maxOffset, maxBytes, minOneBatch: true })
       if (lease.kind !== 'records') return lease.kind === 'end' ? maxOffset : offset
       offset = endOffsetOf(lease.parts[0]!)
       maxBytes -= lease.bytes
@@ -553,13 +545,9 @@ export class Log {
     return offset
   }
 
-  /**
-   * Whether `lend` is worth calling for the records in the range [`from`, `to`). It costs a reader at the end of the
-   * log almost nothing.
-   */
-  mayLend(from: number, to: number): boolean {
-    const recordsMin = from < this.#tail.startOffset ? 1 : TAIL_RANGE_RECORDS_MIN
-    return to - from >= recordsMin && this.#logFiles.openSegments.ranges.canLend && this.isUsable
+  /** Whether `lend` is worth calling. Records in the tail are cheaper to send from there, because they need no check. */
+  mayLend(offset: number): boolean {
+    return offset < this.#tail.startOffset && this.#logFiles.openSegments.ranges.canLend && this.isUsable
   }
 
   /**
@@ -567,10 +555,7 @@ export class Log {
    * read instead.
    */
   lend(request: LendRequest): RangeLease | null {
-    const { rangeBytesMin } = this.#logFiles.openSegments.ranges.sender!
-    if (request.offset < this.#tail.startOffset) return this.#reads.lend(request, rangeBytesMin)
-    // The tail needs no check of its headers, which a replica's range would.
-    return request.isReplica ? null : this.#reads.lend(request, TAIL_RANGE_BYTES_MIN)
+    return this.#reads.lend(request)
   }
 
   /**

@@ -33,11 +33,6 @@ export interface ReadRequest {
   readonly exceedsQuota?: boolean
   /** Whether a read from the object store must also download the aborted transactions. */
   readonly needsAborted?: boolean
-  /**
-   * Whether a read from a file ends before a corrupt batch, and fails if that is the first. Default:
-   * `ReadObserver.isCheckedAt`.
-   */
-  readonly isChecked?: boolean
   /** Whether a read from memory also ends with the segment in which it begins. */
   readonly isWithinSegment?: boolean
 }

@@ -45,7 +45,7 @@ async function logOf(batches: readonly Buffer[], epochOf = (_index: number) => 0
 
 function requestOf(log: Log, fields: Partial<LendRequest> = {}): LendRequest {
   const limits = { offset: 0, maxOffset: log.logEndOffset, maxBytes: 1 << 20, minOneBatch: true }
-  return { ...limits, isReplica: false, nowMs: 0, failed: () => {}, ...fields }
+  return { ...limits, nowMs: 0, ...fields }
 }
 
 /** Returns the end offset of the range that the log lends, or null. */
@@ -71,7 +71,6 @@ test('a range has all the batches that fit the limits', async () => {
       offset: 2 * random.below(150),
       maxBytes: 1 + random.below(60_000),
       minOneBatch: random.below(2) === 0,
-      isReplica: random.below(2) === 0,
     })
     const limited = { ...request, maxOffset: request.offset + 1 + random.below(80) }
     const lent = log.lend(limited)
@@ -82,18 +81,19 @@ test('a range has all the batches that fit the limits', async () => {
       return bytes <= limited.maxBytes || (index === 0 && limited.minOneBatch)
     })
     assert.ok((lent === null ? Buffer.alloc(0) : bytesOf(lent)).equals(Buffer.concat(fitting)), JSON.stringify(limited))
-    if (lent !== null) assert.equal(lent.parts[0].endOffset, endOffsetOf(fitting.at(-1)!))
-    lent?.release()
+    if (lent === null) continue
+    assert.equal(lent.parts[0].endOffset, endOffsetOf(fitting.at(-1)!))
+    assert.equal(lent.parts[0].batchBytesMax, Math.max(...fitting.map(({ length }) => length)))
+    lent.release()
   }
 })
 
-test('many tiny batches are lent only if their headers need no check, which would block the event loop', async () => {
+test('many tiny batches are not lent, because reading their headers would block the event loop', async () => {
   const lentOf = async (valueBytes: number) => {
     const { log } = await logOf(Array<Buffer>(1000).fill(testBatch({ count: 1, valueBytes })))
-    return [lentEnd(log), lentEnd(log, { isReplica: true })]
+    return lentEnd(log)
   }
-  assert.deepEqual(await lentOf(20), [1000, null])
-  assert.deepEqual(await lentOf(500), [1000, 1000])
+  assert.deepEqual([await lentOf(20), await lentOf(500)], [null, 1000])
 })
 
 test('a range ends with its leader epoch', async () => {
@@ -125,9 +125,9 @@ test('nothing is lent from an unloaded segment, from the disk, or beyond the lim
   assert.equal(lentEnd(log), null)
   sender.isCold = false
   const leases = [log.lend(requestOf(log))!, log.lend(requestOf(log))!]
-  assert.equal(log.mayLend(0, 20), false)
+  assert.equal(log.mayLend(0), false)
   for (const lease of leases) lease.release()
-  assert.equal(log.mayLend(0, 20), true)
+  assert.equal(log.mayLend(0), true)
   openSegments.unloadIdle()
   openSegments.unloadIdle()
   assert.equal(lentEnd(log), null)
@@ -135,29 +135,41 @@ test('nothing is lent from an unloaded segment, from the disk, or beyond the lim
   assert.equal(lentEnd(log), 20)
 })
 
-for (const [field, at] of Object.entries(UNCOVERED)) {
-  test(`a damaged ${field} is never lent to a replica, nor to a consumer once a page was missing`, async () => {
-    for (const missedBy of ['lend', 'read']) {
-      const { log, sender, flip, fixture } = await logOf(BATCHES)
-      flip(10 * BATCH.length + at)
-      assert.equal(lentEnd(log, { isReplica: true }), null)
-      assert.equal(lentEnd(log), 20, 'The headers that this process has appended are not checked')
-      sender.isCold = true
-      if (missedBy === 'lend') lentEnd(log)
-      else (await fixture.finished(Promise.resolve(log.read(requestOf(log, { maxBytes: 1 }))))).release()
-      sender.isCold = false
-      assert.equal(lentEnd(log), null)
-    }
-  })
+test('records in the tail are not lent', async () => {
+  const { log, fixture } = await logOf(BATCHES)
+  fixture.append(log)
+  assert.deepEqual([log.mayLend(19), log.mayLend(20)], [true, false])
+})
 
-  test(`a replica's range fails if its pages come back from the disk with a damaged ${field}`, async () => {
+test('a range that would be too small is not lent', async () => {
+  const { log, sender } = await logOf(BATCHES)
+  Object.assign(sender, { rangeBytesMin: 2 * BATCH.length })
+  const requests = [{ offset: 18 }, { offset: 19 }, { maxOffset: 1 }, { maxBytes: 2 * BATCH.length }, { maxBytes: 1 }]
+  assert.deepEqual(
+    requests.map((fields) => lentEnd(log, fields)),
+    [20, null, null, 2, null],
+  )
+})
+
+for (const [field, at] of Object.entries(UNCOVERED)) {
+  test(`a damaged ${field} is never lent`, async () => {
     const { log, flip } = await logOf(BATCHES)
-    const lease = log.lend(requestOf(log, { isReplica: true, offset: 1 }))!
-    const into = Buffer.alloc(100)
-    await lease.parts[0].readEvicted(into, BATCH.length + 7)
-    assert.deepEqual(into, bytesOf(lease).subarray(7, 107))
+    assert.equal(lentEnd(log), 20)
     flip(10 * BATCH.length + at)
-    await assert.rejects(lease.parts[0].readEvicted(into, BATCH.length), CorruptLogError)
+    assert.equal(lentEnd(log), null)
+  })
+}
+
+for (const [field, at] of Object.entries({ ...UNCOVERED, record: 100 })) {
+  test(`a range ends before a ${field} that is damaged after the loan, and its segment lends no more`, async () => {
+    const { log, flip } = await logOf(BATCHES)
+    const [range] = log.lend(requestOf(log, { offset: 1 }))!.parts
+    flip(10 * BATCH.length + at)
+    const into = Buffer.alloc(range.length)
+    assert.deepEqual([range.readCached(into), range.readCached(into)], [9 * BATCH.length, null])
+    await assert.rejects(range.read(into), CorruptLogError)
+    flip(10 * BATCH.length + at)
+    assert.equal(lentEnd(log), null)
   })
 }
 
@@ -168,46 +180,6 @@ test('the headers of a reopened log are checked', async () => {
   flip(10 * BATCH.length + UNCOVERED['base offset'])
   assert.deepEqual([lentEnd(reopened), lentEnd(reopened, { offset: 11 })], [null, 20])
 })
-
-const DOUBTS: Record<string, (setup: Awaited<ReturnType<typeof logOf>>) => Promise<Log>> = {
-  'a restart': ({ log, open, fixture }) => fixture.finished(log[Symbol.asyncDispose]()).then(open),
-  'a check of only the headers': async ({ log, sender }) => {
-    sender.isCold = true
-    lentEnd(log)
-    sender.isCold = false
-    assert.equal(lentEnd(log), 20)
-    return log
-  },
-  'a missing page': async ({ log, sender }) => {
-    sender.isCold = true
-    lentEnd(log, { isChecked: true })
-    sender.isCold = false
-    return log
-  },
-  'a write of another program': async ({ log, fixture }) => {
-    await fixture.time.run(1000)
-    return log
-  },
-}
-
-for (const [name, doubt] of Object.entries(DOUBTS)) {
-  test(`after ${name}, a checked range has only batches whose CRCs a read has checked`, async () => {
-    const setup = await logOf(BATCHES)
-    assert.equal(lentEnd(setup.log, { isChecked: true }), 20)
-    const log = await doubt(setup)
-    setup.flip(10 * BATCH.length + 100)
-    const intact = { isChecked: true, maxBytes: 10 * BATCH.length }
-    const ends: (number | null)[] = []
-    for (const isChecked of [false, true]) {
-      ends.push(lentEnd(log, intact))
-      ;(await setup.fixture.finished(Promise.resolve(log.read(requestOf(log, { isChecked }))))).release()
-    }
-    assert.deepEqual([...ends, lentEnd(log, intact)], [null, null, 10])
-    for (let offset = 0; offset <= 10; offset++)
-      for (const maxBytes of [1, BATCH.length, 1 << 20])
-        assert.ok((lentEnd(log, { isChecked: true, offset, maxBytes }) ?? 0) <= 10, `${maxBytes} bytes at ${offset}`)
-  })
-}
 
 const DEPARTURES: Record<string, (setup: Awaited<ReturnType<typeof logOf>>) => Promise<unknown>> = {
   retention: ({ log }) => log.changes.removeOldest(20),

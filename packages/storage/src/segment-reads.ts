@@ -17,7 +17,7 @@ import type { LogState } from './log-state.ts'
 import { noRecords, type RangeLease, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { Span } from './segment/batch-search.ts'
 import { RANGE_BYTES } from './segment/header-checksums.ts'
-import { LARGE_BLOCK_BYTES, type OpenSegments } from './segment/open-segments.ts'
+import type { OpenSegments } from './segment/open-segments.ts'
 import type { Segment } from './segment/segment.ts'
 import type { SegmentTimestamps } from './segment/segment-indexes.ts'
 import { BlockLease, readSegment } from './segment/segment-read.ts'
@@ -31,7 +31,7 @@ import {
 } from './segment/timestamp-lookup.ts'
 import type { AbortedTransaction } from './segment/transaction-index.ts'
 import type { ReadRange } from './segment/transaction-indexes.ts'
-import { isCached, type LendRequest, lendRange } from './segment-ranges.ts'
+import { type LendRequest, lendRange } from './segment-ranges.ts'
 
 export class SegmentReads {
   readonly #segments: LogSegments
@@ -94,20 +94,11 @@ export class SegmentReads {
   }
 
   async #readVerified(segment: Segment, request: ReadRequest): Promise<ReadLease | null> {
-    this.#noticeEviction(segment, request)
-    const { changes } = this.#segments
-    const { observer, logEndOffset } = this.#state
-    const { isChecked = observer?.reads?.isCheckedAt(request.offset) } = request
-    const lease = await readSegment(
-      segment,
-      isChecked ? { ...request, checkedEndOffset: logEndOffset } : request,
-      this.#openSegments,
-    )
+    const { logEndOffset } = this.#state
+    const lease = await readSegment(segment, { ...request, logEndOffset }, this.#openSegments)
     const doubtful = this.#doubtfulBytes(segment, request, lease)
     try {
       if (doubtful !== null) await segment.verifyChecksums(doubtful)
-      else if (isChecked && lease instanceof BlockLease && changes === this.#segments.changes)
-        segment.markChecked(lease.position, lease.position + lease.bytes)
       return lease
     } catch (error) {
       lease?.release()
@@ -115,20 +106,11 @@ export class SegmentReads {
     }
   }
 
-  /** A read brings evicted pages back from the disk, so `Segment.checked` must be updated before it. */
-  #noticeEviction(segment: Segment, { offset, maxBytes }: ReadRequest): void {
-    const { sender } = this.#openSegments.ranges
-    if (sender === null || segment.checked?.isEmpty !== false) return
-    const position = segment.offsetIndex.lookup(offset)
-    const length = Math.min(segment.writtenBytes - position, maxBytes, LARGE_BLOCK_BYTES)
-    if (length > 0) isCached(segment, { position, length }, sender)
-  }
-
   /** Like `Log.lend`. */
-  lend(request: LendRequest, bytesMin: number): RangeLease | null {
+  lend(request: LendRequest): RangeLease | null {
     if (request.offset < this.#segments.all[0]!.baseOffset || this.#isBeingRemoved(request.offset)) return null
     const log = { segments: this.#segments, leaderEpochs: this.#leaderEpochs, openSegments: this.#openSegments }
-    return lendRange(log, request, bytesMin)
+    return lendRange({ ...log, faulted: (fault) => this.#state.observer?.reads?.faulted(fault) }, request)
   }
 
   /**

@@ -19,6 +19,7 @@ import { BrokerCluster, untilIsr } from '../../support/broker-cluster.ts'
 import { Child } from '../../support/child.ts'
 import { sendHttp } from '../../support/http-call.ts'
 import { BUILT_OTTLA, NODE26 } from '../../support/processes.ts'
+import { batchOf, connect, fetchOnce, produce as produceBatch } from '../../support/requests.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { oldestNode } from '../package/oldest-node.ts'
 
@@ -27,7 +28,9 @@ const RECORDS = 20_000
 const SEGMENT_BYTES = 12_000_000
 /** The consumers wait for more bytes than the buffers of a socket hold. */
 const FETCH_BYTES_MIN = 8_000_000
-const FETCH_WAIT_MS = 4_000
+const FETCH_WAIT_MS = 10_000
+/** These records do not complete a fetch, and this many others then evict them from the broker's memory. */
+const [EVICTED_RECORDS, EVICTING_RECORDS] = [6_000, 150]
 const DELETED_BELOW = 15_000
 const SETTINGS = [
   ...['log.cleaner.backoff.ms=200', 'log.initial.task.delay.ms=200', 'log.retention.check.interval.ms=200'],
@@ -114,6 +117,18 @@ async function produce({ client, topic }: Run, { from, to, epoch }: { from: numb
   await Promise.all(offsets.map((offset) => producer.send(topic, recordAt(offset))))
 }
 
+/** Records in the broker's memory are not sent as a range. The tail of a log only grows while it has a reader. */
+async function evict({ cluster, client, topic }: Run): Promise<void> {
+  const name = `${topic}-evicting`
+  await createTopics(client, [{ name, assignments: [[LEADER]], configs: { 'write.caching': 'true' } }])
+  await using connection = await connect(cluster.broker(LEADER))
+  const batch = batchOf([Buffer.alloc(1_000_000)])
+  for (let offset = 0; offset < EVICTING_RECORDS; offset++) {
+    await produceBatch(connection, { topic: name }, batch)
+    if (offset % 10 === 0) await fetchOnce(connection, { topic: name, offset })
+  }
+}
+
 async function metricOf({ cluster }: Pick<Run, 'cluster'>, name: string): Promise<number> {
   const { text } = await sendHttp(`${cluster.broker(LEADER).httpUrl}/metrics`)
   const line = text.split('\n').find((one) => one.startsWith(`${name} `))
@@ -175,7 +190,9 @@ async function check(run: Run, event: Event, { hasSendfile }: { hasSendfile: boo
   const consumers = [kcat, java]
   await waitUntil('the first record', () => consumers.every(({ received }) => received.offsets.has(0)))
   for (const { child } of consumers) child.signal('SIGSTOP')
-  await produce(run, { from: 1, to: RECORDS, epoch: 0 })
+  await produce(run, { from: 1, to: EVICTED_RECORDS, epoch: 0 })
+  await evict(run)
+  await produce(run, { from: EVICTED_RECORDS, to: RECORDS, epoch: 0 })
   const ranges = await metricOf(run, 'ottla_file_ranges')
   await event.happen(run)
   await untilIsr(client, topic, [LEADER, FOLLOWER])

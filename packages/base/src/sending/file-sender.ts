@@ -1,5 +1,5 @@
 /**
- * The interface for sending a range of a file to a connection without reading it into the process. node-file-sender.ts
+ * The interface for sending a range of a file to a connection without copying it to the socket. node-file-sender.ts
  * implements it with sendfile(2), and memory-file-sender.ts simulates it. Both pass the tests of
  * file-sender-contract.ts.
  *
@@ -27,13 +27,15 @@ export interface FileRange extends FileSpan {
   readonly revocation: string | null
   /** Set by the sender. It is called when the range is revoked. */
   onRevoked: (() => void) | null
+  /** The size of the largest batch. A buffer of this size lets every batch be checked and sent in one piece. */
+  readonly batchBytesMax: number
   /**
-   * Fills `into` in the thread pool, with bytes of the range that have left the page cache. Rejects if they are
-   * unreadable or damaged.
+   * Reads the next unsent bytes from the page cache, and checks them. Returns how many of them must now be sent, or null
+   * if `read` must decide. No other bytes of the range may be sent.
    */
-  readEvicted(into: Buffer, position: number): Promise<void>
-  /** Reports to the lender that the range could not be read. */
-  failed(error: Error): void
+  readCached(into: Buffer): number | null
+  /** Like `readCached`, in the thread pool. Rejects if the bytes are unreadable or corrupt, and tells the lender. */
+  read(into: Buffer): Promise<number>
 }
 
 export type MessagePart = Buffer | FileRange

@@ -23,8 +23,8 @@ function content(bytes: number): Buffer {
 }
 
 function rangeOf(file: DiskFile, length: number): FileRange {
-  const unused = { cachedMs: 0, revocation: null, onRevoked: null, readEvicted: async () => {}, failed: () => {} }
-  return { file, position: 0, length, ...unused }
+  const unused = { cachedMs: 0, revocation: null, onRevoked: null, readCached: () => null, read: async () => 0 }
+  return { file, position: 0, length, batchBytesMax: length, ...unused }
 }
 
 /** Returns the accepted end of a connection, and the bytes that the other end receives until it closes. */

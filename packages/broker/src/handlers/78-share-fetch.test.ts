@@ -4,7 +4,7 @@ import { mock, test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { readRecords } from '@ottla/protocol/records'
 import { CorruptLogError, noRecords } from '@ottla/storage'
-import { readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { DIRECTORY, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
 import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareFixture, TOPIC } from '../testing/share-fixture.ts'
 
@@ -491,4 +491,17 @@ test('the list of clients has the group of a share consumer, and the bytes that 
   await fixture.consumer('a').fetch()
   const [read, group] = fixture.clients.table.after(0, { nowMs: 0 })
   assert.deepEqual([read!.role, read!.bytes > 0, group!.role], [{ kind: 'share-read' }, true, 'g'])
+})
+
+test('a share group gets the records before a corrupt batch, and then an error', async () => {
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 3 }, { count: 3 })
+  const { disk, tail } = fixture.source.parts
+  tail.give(tail.take(16 * 1024 * 1024))
+  const file = disk.open(`${DIRECTORY}/${'0'.repeat(20)}.log`)
+  file.write(Buffer.of(0xff), file.size() - 1)
+  const consumer = fixture.consumer('a')
+  assert.deepEqual((await consumer.fetch()).acquired, ['0-2 x1'])
+  const { acquired, error } = await consumer.fetch()
+  assert.deepEqual([acquired, error], [[], 'CORRUPT_MESSAGE'])
 })

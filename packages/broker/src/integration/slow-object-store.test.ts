@@ -272,8 +272,8 @@ test('a corrupt download does not stay in the cache while a consumer retries it'
     const part = await get(key, range)
     return key.endsWith('segment') ? { ...part, content: Buffer.from(part.content).fill('x', 1000, 1010) } : part
   }
-  const fetchByte = async () => String.fromCharCode((await time.until(fetchOne(client))).records![1000]!)
-  assert.equal(await fetchByte(), 'x')
+  const fetchByte = async () => (await time.until(fetchOne(client))).records?.toString('latin1', 1000, 1001) ?? ''
+  assert.equal(await fetchByte(), '')
   objects.get = get
   for (let minutes = 0; minutes < 5; minutes++) {
     await fetchByte()

@@ -13,7 +13,7 @@ import { CLIENT_ENTRIES_MAX } from '../clients/client-activity.ts'
 const MEBIBYTE = 1_048_576
 const REQUEST_BYTES_DEFAULT = 128 * MEBIBYTE
 const REPLY_BYTES_DEFAULT = 96 * MEBIBYTE
-/** Enough for about 250 stalled TLS consumers, before the others are slowed and the stalled ones are disconnected. */
+/** Enough for about 250 stalled consumers, before the others are slowed and the stalled ones are disconnected. */
 const SLICE_BYTES_DEFAULT = 64 * MEBIBYTE
 const NEWEST_RECORD_BYTES_DEFAULT = 128 * MEBIBYTE
 const SHARE_DIVISOR = 8
@@ -42,7 +42,7 @@ const DEDUPE_BUFFER = 'log.cleaner.dedupe.buffer.size'
 export interface MemoryPools {
   readonly requestBytes: number
   readonly replyBytes: number
-  /** The buffers into which ranges of files are read for TLS. Their encrypted copies take as much again. */
+  /** The buffers into which ranges of files are read. With TLS, their encrypted copies take as much again. */
   readonly sliceBytes: number
   /**
    * Responses without records that clients have not read. Connections are closed at this limit, so it grows with the

@@ -46,7 +46,7 @@ const REQUESTS = {
   ),
   ottla_sendfile_enabled: gauge('1 if fetches send ranges of segment files, 0 if they read all records into memory.'),
   ottla_file_range_sent_bytes_total: counter('Bytes of records that were sent from ranges of segment files.', {
-    method: 'sendfile, copy (from the page cache, as with TLS), disk (evicted before they were sent)',
+    method: 'sendfile, copy (from the page cache, with TLS or a full socket), disk (evicted before they were sent)',
   }),
   ottla_file_ranges: gauge('Ranges of segment files in responses that are not sent yet.'),
   ottla_file_range_pinned_bytes: gauge('Disk space of deleted segments that responses to slow readers keep in use.'),

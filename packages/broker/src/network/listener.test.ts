@@ -232,6 +232,8 @@ test('stalled TLS consumers stay connected until their slices would slow the oth
   const producer = await fixture.connect()
   await fixture.createTopic(producer, 't')
   await produceOne(producer, batchOf({ records: Array(100).fill({ value: Buffer.alloc(9_000) }) }))
+  // These records evict that batch from the broker's memory, so it is sent from its file.
+  for (let i = 0; i < 10; i++) await produceOne(producer, batchOf({ records: [{ value: Buffer.alloc(900_000) }] }))
   const closedAfterStalling = async (count: number): Promise<number> => {
     for (let i = 0; i < count; i++) {
       const client = await fixture.connect()

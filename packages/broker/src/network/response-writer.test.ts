@@ -8,7 +8,13 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryFileSender } from '@ottla/base/testing/memory-file-sender.ts'
 import { CorruptLogError } from '@ottla/storage'
 import { RangeSending, SLICE_BYTES_MIN } from './range-sending.ts'
-import { CACHED_MS_MAX, DIRECT_BYTES_MAX, PIECE_BYTES_MAX, ResponseWriter } from './response-writer.ts'
+import {
+  CACHED_MS_MAX,
+  DIRECT_BYTES_MAX,
+  PIECE_BYTES_MAX,
+  RANGE_PIECE_BYTES,
+  ResponseWriter,
+} from './response-writer.ts'
 
 const CONTENT = Buffer.from(Uint32Array.from({ length: 300_000 }, (_, index) => index).buffer)
 
@@ -39,16 +45,26 @@ async function fixture(random?: Random) {
   const client = await time.until(network.join('client').connect({ host: 'broker', port: 1, timeoutMs: 1000 }))
   const pieces: Buffer[] = []
   client.handlers = { onData: (bytes) => pieces.push(Buffer.from(bytes)), onClose: () => events.push('closed') }
-  const range = (position = 0, length = CONTENT.length): FileRange & { revocation: string | null } => ({
-    file,
-    position,
-    length,
-    cachedMs: Number.NEGATIVE_INFINITY,
-    revocation: null,
-    onRevoked: null,
-    readEvicted: async (into, at) => void (await file.read(into, at)),
-    failed: (error) => events.push(`failed: ${(error as DiskError).code}`),
-  })
+  /** Like a real range, it may accept fewer bytes than it has read. */
+  const range = (position = 0, length = CONTENT.length): FileRange & { revocation: string | null } => {
+    let next = position
+    const accepted = (bytes: number): number => {
+      const count = random?.below(4) === 0 ? 1 + random.below(bytes) : bytes
+      next += count
+      return count
+    }
+    return {
+      file,
+      position,
+      length,
+      batchBytesMax: 1024,
+      cachedMs: Number.NEGATIVE_INFINITY,
+      revocation: null,
+      onRevoked: null,
+      readCached: (into) => accepted(file.readSync(into, next)),
+      read: async (into) => accepted(await file.read(into, next)),
+    }
+  }
   const write = (...parts: MessagePart[]): void => {
     const bytes = parts.reduce((sum, { length }) => sum + length, 0)
     writer.write(parts, bytes, () => events.push('released'))
@@ -69,7 +85,9 @@ for (const way of ['sendfile', 'copy', 'disk'] as const) {
     const expected = Buffer.concat([head, CONTENT.subarray(5, 700_005), head, CONTENT, large, head])
     assert.ok(received().equals(expected))
     assert.deepEqual(events, ['released', 'released', 'closed'])
-    assert.ok(sends.rangeBytes[way].value > CONTENT.length)
+    const { sendfile, copy, disk } = sends.rangeBytes
+    assert.equal(sendfile.value + copy.value + disk.value, 700_000 + CONTENT.length)
+    assert.ok(sends.rangeBytes[way].value > CONTENT.length / 4)
     assert.equal(writer.bufferedBytes, 0)
   })
 }
@@ -107,20 +125,32 @@ for (const when of ['before', 'while']) {
   })
 }
 
-test('a disk error is reported to the lender, and closes the connection', async () => {
-  const { time, disk, events, range, write } = await fixture()
-  // The first error stops sendfile, the second the copy, and the third the read in the thread pool.
-  for (let count = 0; count < 3; count++) disk.failNext({ operation: 'read', code: 'EIO' })
-  write(range())
+for (const error of [new DiskError('Cannot read', 'EIO'), new CorruptLogError('Its CRC is wrong')]) {
+  test(`a ${error.name} closes the connection, and nothing of its piece is sent`, async () => {
+    const { time, sends, events, range, write, received } = await fixture()
+    write({ ...range(), readCached: () => null, read: () => Promise.reject(error) })
+    await time.settle()
+    assert.deepEqual([events, received().length], [['they cannot be read', 'released', 'closed'], 0])
+    assert.ok(hasAllSlices(sends))
+  })
+}
+
+test('a stalled reader gets the rest of a piece as it was checked, although the file has changed', async () => {
+  const { time, disk, client, range, write, received } = await fixture()
+  client.pause()
+  write(range(0, RANGE_PIECE_BYTES))
   await time.settle()
-  assert.deepEqual(events, ['failed: EIO', 'they cannot be read', 'released', 'closed'])
+  disk.open('/file').write(Buffer.alloc(RANGE_PIECE_BYTES), 0)
+  client.resume()
+  await time.settle()
+  assert.ok(received().equals(CONTENT.subarray(0, RANGE_PIECE_BYTES)))
 })
 
 test('a range is not released while the thread pool reads it, even if the connection has closed', async () => {
   const { time, files, client, events, range, write } = await fixture()
-  const reading = deferred<void>()
+  const reading = deferred<number>()
   files.isCold = true
-  write({ ...range(), readEvicted: () => reading.promise })
+  write({ ...range(), read: () => reading.promise })
   await time.settle()
   client.reset()
   await time.settle()
@@ -223,8 +253,8 @@ for (const when of ['before', 'after']) {
 
 test('bytes that the thread pool has read are not sent if their range was revoked meanwhile', async () => {
   const { time, files, sends, events, range, write, received } = await fixture()
-  const reading = deferred<void>()
-  const revoked = { ...range(), readEvicted: () => reading.promise }
+  const reading = deferred<number>()
+  const revoked = { ...range(), read: () => reading.promise }
   files.isCold = true
   write(revoked)
   await time.settle()
@@ -232,19 +262,9 @@ test('bytes that the thread pool has read are not sent if their range was revoke
   revoked.onRevoked!()
   await time.settle()
   assert.deepEqual(events, ['revoked', 'closed'])
-  reading.resolve()
+  reading.resolve(100)
   await time.settle()
   assert.deepEqual([events.at(-1), received().length, sends.rangeBytes.disk.value], ['released', 0, 0])
-  assert.ok(hasAllSlices(sends))
-})
-
-test('a copy that comes up short is not sent', async () => {
-  const { time, files, sends, events, range, write, received } = await fixture()
-  const cut = { ...range(CONTENT.length - 10, 100), cachedMs: 0 }
-  files.isEncrypting = true
-  write({ ...cut, readEvicted: () => Promise.reject(new CorruptLogError('The file is truncated')) })
-  await time.settle()
-  assert.deepEqual([events.slice(1), received().length], [['they cannot be read', 'released', 'closed'], 0])
   assert.ok(hasAllSlices(sends))
 })
 
@@ -274,19 +294,19 @@ test('bytes that bypass the socket count as taken, so that a reader of ranges is
     isEncrypted: false,
     aborted: () => {},
   })
-  writer.write(
-    [Buffer.from('head'), { file, position: 0, length: 100, cachedMs: 0, revocation: null } as unknown as FileRange],
-    104,
-  )
+  const range = { file, position: 0, length: 100, batchBytesMax: 100, cachedMs: 0, revocation: null }
+  writer.write([Buffer.from('head'), { ...range, readCached: () => 100 } as unknown as FileRange], 104)
   time.turn()
   assert.deepEqual([writer.takenBytes, writer.bufferedBytes], [111, 0])
 })
 
-for (const [isEncrypted, pieceBytes] of [
-  [false, PIECE_BYTES_MAX.plain],
-  [true, PIECE_BYTES_MAX.encrypted],
+for (const [batchBytesMax, pieceBytes] of [
+  [1024, RANGE_PIECE_BYTES],
+  [100_000, 200_000],
+  [700_000, 700_000],
+  [1_100_000, 1024 * 1024],
 ] as const) {
-  test(`a range is read in pieces of ${pieceBytes} bytes ${isEncrypted ? 'with' : 'without'} TLS`, async () => {
+  test(`a range with batches of ${batchBytesMax} bytes is read in pieces of ${pieceBytes}`, async () => {
     const { time, sends, files, range } = await fixture()
     files.isEncrypting = true
     const sizes: number[] = []
@@ -297,10 +317,10 @@ for (const [isEncrypted, pieceBytes] of [
       sends,
       clock: time,
       scheduler: time.scheduler,
-      isEncrypted,
+      isEncrypted: true,
       aborted: assert.fail,
     })
-    writer.write([range()], CONTENT.length)
+    writer.write([{ ...range(), batchBytesMax }], CONTENT.length)
     await time.settle()
     assert.deepEqual([sizes, sends.slices.usedBytes >= pieceBytes], [[pieceBytes], true])
   })

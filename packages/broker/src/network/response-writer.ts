@@ -3,20 +3,19 @@
  * one that contains a range of a file, is sent in pieces when the scheduler has time, and only while the socket accepts
  * bytes.
  *
- * A piece of a range is sent in one of three ways, and none of them waits for the disk on the event loop:
- * - from the page cache with sendfile;
- * - copied from the page cache into a slice, just before it is written, if the connection needs the bytes (TLS). Node
- *   cannot wait until a socket is writable, so a small slice also follows a sendfile that has filled the socket: its
- *   write waits, or reports the error;
- * - read into a slice in the thread pool, if its pages were evicted since the range was lent.
+ * Each piece of a range is read into a slice, which checks its batches, and is then sent at once:
+ * - with sendfile, which spares the copy to the socket;
+ * - from the slice, if the connection needs the bytes (TLS). So is the rest of a piece that has filled the socket,
+ *   because the check holds only for this moment, and only a write waits until the socket is writable;
+ * - from the slice too, if the thread pool had to read it, so that the event loop does not wait for the disk.
  *
- * A response states its size before its ranges are read. So if a range is revoked or unreadable, the connection is
- * closed. The client discards the incomplete response, and fetches again.
+ * A response states its size before its ranges are read. So if a range is revoked, unreadable or corrupt, the
+ * connection is closed. The client discards the incomplete response, and fetches again.
  */
 import { DiskError } from '@ottla/base/disk'
 import type { Connection as Socket } from '@ottla/base/network'
 import type { WithProbes } from '@ottla/base/probes'
-import { type FileRange, type FileSpan, isFileRange, type MessagePart } from '@ottla/base/sending'
+import { type FileRange, isFileRange, type MessagePart } from '@ottla/base/sending'
 import type { Clock, Scheduler, WorkClass } from '@ottla/base/time'
 import { CorruptLogError } from '@ottla/storage'
 import { type RangeSending, SLICE_BYTES_MIN } from './range-sending.ts'
@@ -29,10 +28,12 @@ export const DIRECT_BYTES_MAX = 256 * 1024
  */
 export const CACHED_MS_MAX = 10
 /**
- * The most that one system call sends, which takes a few tenths of a millisecond. A stalled TLS connection keeps its
- * last piece, and as much again in encrypted form.
+ * The most that one system call sends, which takes a few tenths of a millisecond, unless one batch of a range is
+ * larger. A stalled TLS connection keeps its last piece, and as much again in encrypted form.
  */
 export const PIECE_BYTES_MAX = { plain: 1024 * 1024, encrypted: 256 * 1024 } as const
+/** A piece of a range is no larger unless one batch is, because a stalled connection keeps its slice. */
+export const RANGE_PIECE_BYTES = 256 * 1024
 
 export interface ResponseWriterOptions extends WithProbes {
   readonly socket: Socket
@@ -64,7 +65,6 @@ export class ResponseWriter {
   /** The number of writes and reads in flight. */
   #inFlight = 0
   #isReading = false
-  #isSocketFull = false
   #isScheduled = false
   #isEnding = false
   #isClosed = false
@@ -193,18 +193,18 @@ export class ResponseWriter {
   }
 
   #sendRange(range: FileRange): void {
-    const files = this.#sends.files!
     const position = range.position + this.#sentOfFirst
-    const bytesMax = this.#isSocketFull ? SLICE_BYTES_MIN : this.#pieceBytesMax
-    const span = { position, length: Math.min(range.length - this.#sentOfFirst, bytesMax) }
-    const isCached = this.#isCached(range, position)
-    const taken = isCached && !this.#isSocketFull ? files.send(this.#socket, range, span) : null
-    this.#isSocketFull = taken !== null && taken < span.length
-    if (!isCached) return this.#sendEvicted(range, span)
-    if (taken === null) return this.#sendCopy(range, span)
+    const { slice, into } = this.#takeSlice(range)
+    const length = this.#isCached(range, position) ? range.readCached(into) : null
+    if (length === null) return this.#sendFromDisk(range, { slice, into })
+    const taken = this.#sends.files!.send(this.#socket, range, { position, length }) ?? 0
     this.#bypassedBytes += taken
     this.#sends.rangeBytes.sendfile.add(taken)
-    this.#advance(range, taken)
+    this.#sends.rangeBytes.copy.add(length - taken)
+    this.#advance(range, length)
+    if (taken === length) return this.#sends.slices.give(slice)
+    this.#inFlight++
+    this.#socket.write([into.subarray(taken, length)], () => this.#releaseSlice(slice))
   }
 
   #isCached(range: FileRange, position: number): boolean {
@@ -216,50 +216,29 @@ export class ResponseWriter {
     return true
   }
 
-  #sendCopy(range: FileRange, span: FileSpan): void {
-    const { slice, piece } = this.#takeSlice(span)
-    // If the read fails or is short, the lender reads again, and explains the failure.
-    if (readOrNull(range, piece, span.position) !== piece.length) {
-      this.#sends.slices.give(slice)
-      return this.#sendEvicted(range, span)
-    }
-    this.#sends.rangeBytes.copy.add(piece.length)
-    this.#inFlight++
-    this.#writeSlice(range, { slice, piece })
-  }
-
-  #sendEvicted(range: FileRange, span: FileSpan): void {
-    const { slice, piece } = this.#takeSlice(span)
+  #sendFromDisk(range: FileRange, { slice, into }: Slice): void {
     this.#isReading = true
     this.#inFlight++
-    const ended = (error: Error | null): void => {
+    const ended = (length: number | null): void => {
       this.#isReading = false
-      // A revocation has closed the writer, so the errors of a truncated file are not reported.
-      if (error !== null && !this.#isClosed) {
-        range.failed(error)
-        this.#abort('they cannot be read')
-      }
-      if (this.#isClosed) return this.#releaseSlice(slice)
-      this.#sends.rangeBytes.disk.add(piece.length)
-      this.#writeSlice(range, { slice, piece })
+      if (length === null) this.#abort('they cannot be read')
+      if (length === null || this.#isClosed) return this.#releaseSlice(slice)
+      this.#sends.rangeBytes.disk.add(length)
+      this.#advance(range, length)
+      this.#socket.write([into.subarray(0, length)], () => this.#releaseSlice(slice))
     }
-    range.readEvicted(piece, span.position).then(
-      () => ended(null),
-      (error: unknown) => {
-        if (!(error instanceof DiskError || error instanceof CorruptLogError)) throw error
-        ended(error)
-      },
-    )
+    range.read(into).then(ended, (error: unknown) => {
+      if (!(error instanceof DiskError || error instanceof CorruptLogError)) throw error
+      ended(null)
+    })
   }
 
-  #takeSlice({ length }: FileSpan): Slice {
-    const slice = this.#sends.slices.take(length)
-    return { slice, piece: slice.subarray(0, length) }
-  }
-
-  #writeSlice(range: FileRange, { slice, piece }: Slice): void {
-    this.#advance(range, piece.length)
-    this.#socket.write([piece], () => this.#releaseSlice(slice))
+  /** The piece is a multiple of the largest batch, so that batches of one size are not cut, and read twice. */
+  #takeSlice({ length, batchBytesMax }: FileRange): Slice {
+    const count = Math.max(1, Math.floor(Math.min(this.#pieceBytesMax, RANGE_PIECE_BYTES) / batchBytesMax))
+    const bytes = Math.min(length - this.#sentOfFirst, count * batchBytesMax)
+    const slice = this.#sends.slices.take(bytes)
+    return { slice, into: slice.subarray(0, bytes) }
   }
 
   #releaseSlice(slice: Buffer): void {
@@ -279,18 +258,9 @@ export class ResponseWriter {
 interface Slice {
   readonly slice: Buffer
   /** The part of the slice that is used. */
-  readonly piece: Buffer
+  readonly into: Buffer
 }
 
 function areBuffers(parts: readonly MessagePart[]): parts is readonly Buffer[] {
   return !parts.some(isFileRange)
-}
-
-function readOrNull({ file }: FileRange, into: Buffer, position: number): number | null {
-  try {
-    return file.readSync(into, position)
-  } catch (error) {
-    if (error instanceof DiskError) return null
-    throw error
-  }
 }

@@ -68,10 +68,6 @@ type LogRead = ReadRequest & { readonly maxOffset: number; needsAborted?: boolea
  */
 const FAILURE_INTERVAL_MS = 60_000
 
-/** Several consumer groups ask for the same range within this time, without any fault. */
-const REPEATED_AFTER_MS = 1000
-/** How many steps of `check`, of about 1 MiB each, follow a repeated request for a range. */
-const REPEATED_STEPS_MAX = 8
 /** How many batches with shared damage are remembered. The other replicas are asked again about a forgotten one. */
 const SHARED_MAX = 64
 
@@ -91,11 +87,6 @@ export class PartitionReads implements ReadObserver {
   #damage: Damage | null = null
   /** The offsets of earlier shared damage. */
   #sharedOffsets: readonly number[] = []
-  /**
-   * The offsets of the first and the last of the latest ascending ranges, and from when a return to the first is
-   * suspicious.
-   */
-  #lent: { readonly first: number; last: number; dueMs: number } | null = null
 
   constructor(partition: ReadablePartition, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#partition = partition
@@ -160,45 +151,11 @@ export class PartitionReads implements ReadObserver {
   lend(request: ReadRequest, reader: Reader): RangeLease | null {
     const { log, highWatermark, storage } = this.#partition
     const { offset, maxBytes, minOneBatch } = request
-    if (!log.mayLend(offset, highWatermark) || this.awaitsFailover) return null
+    if (!log.mayLend(offset) || this.awaitsFailover) return null
     if (this.gapFrom(offset) !== undefined) return null
-    const isReplica = reader === 'follower'
-    if (!isReplica && !storage.isInLog(offset)) return null
+    if (reader !== 'follower' && !storage.isInLog(offset)) return null
     const maxOffset = Math.min(request.maxOffset ?? Infinity, highWatermark, this.readableEnd(reader))
-    const nowMs = this.#clock.monotonicMs()
-    const lease = log.lend({
-      offset,
-      maxOffset,
-      maxBytes,
-      minOneBatch,
-      isReplica,
-      isChecked: this.isCheckedAt(offset),
-      nowMs,
-      failed: (error) => this.failed(error),
-    })
-    if (lease !== null) this.#checkIfRepeated(offset, nowMs)
-    return lease
-  }
-
-  /**
-   * If checked bytes change unnoticed in the page cache, only their reader sees the damage. It then starts again from
-   * the same offset.
-   */
-  #checkIfRepeated(offset: number, nowMs: number): void {
-    const lent = this.#lent
-    if (lent === null || (offset <= lent.last && offset !== lent.first)) {
-      this.#lent = { first: offset, last: offset, dueMs: nowMs + REPEATED_AFTER_MS }
-      return
-    }
-    lent.last = offset
-    if (offset !== lent.first || nowMs < lent.dueMs || !this.isCheckedAt(offset)) return
-    lent.dueMs = nowMs + FAILURE_INTERVAL_MS
-    void this.#checkAhead(offset)
-  }
-
-  async #checkAhead(from: number): Promise<void> {
-    let offset: number | null = from
-    for (let step = 0; step < REPEATED_STEPS_MAX && offset !== null; step++) offset = await this.check(offset)
+    return log.lend({ offset, maxOffset, maxBytes, minOneBatch, nowMs: this.#clock.monotonicMs() })
   }
 
   /**
@@ -259,8 +216,8 @@ export class PartitionReads implements ReadObserver {
     return this.#damage
   }
 
-  /** A corrupt batch is withheld only while another replica may have an intact copy. */
-  isCheckedAt(offset: number): boolean {
+  /** Whether another replica may have an intact copy of this batch, and may take over. */
+  #mayFailOver(offset: number): boolean {
     const isShared =
       this.#damage?.offset === offset ? this.#damage.stage === 'shared' : this.#sharedOffsets.includes(offset)
     return !isShared && this.#damage?.lacksSuccessor !== true && this.#partition.image.replicas.length > 1
@@ -268,12 +225,12 @@ export class PartitionReads implements ReadObserver {
 
   /** Whether another replica is expected to serve the records that this one cannot read. */
   get awaitsFailover(): boolean {
-    return this.#damage !== null && this.isCheckedAt(this.#damage.offset)
+    return this.#damage !== null && this.#mayFailOver(this.#damage.offset)
   }
 
   faulted(fault: ReadFault): void {
     // Shared damage is permanent, and must not hide another fault.
-    if (this.#damage?.stage === 'shared' && this.isCheckedAt(fault.offset)) {
+    if (this.#damage?.stage === 'shared' && this.#mayFailOver(fault.offset)) {
       this.#sharedOffsets = [...this.#sharedOffsets, this.#damage.offset].slice(-SHARED_MAX)
       this.#damage = null
     }

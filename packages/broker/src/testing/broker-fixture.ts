@@ -154,10 +154,11 @@ export class BrokerFixture implements AsyncDisposable {
   }
 
   /** Stops this broker and starts a new one with the same disk and address. */
-  async restart(): Promise<BrokerFixture> {
+  async restart(more: { readonly fileSender?: FileSender } = {}): Promise<BrokerFixture> {
     await this[Symbol.asyncDispose]()
     const { disk, time, content, network, objects } = this
-    return BrokerFixture.start({ objects, disk, time, content, network, host: this.#host, settings: this.#settings })
+    const same = { objects, disk, time, content, network, host: this.#host, settings: this.#settings }
+    return BrokerFixture.start({ ...same, ...more })
   }
 
   async connect(options: ConnectOptions = {}): Promise<RawClient> {

@@ -44,6 +44,8 @@ const LEADER_EPOCH_AT = 12
 const MAGIC_AT = 16
 const CRC_AT = 17
 const ATTRIBUTES_AT = 21
+/** The CRC covers a batch from this byte on. */
+export const CRC_COVERS_FROM = ATTRIBUTES_AT
 const LAST_OFFSET_DELTA_AT = 23
 const BASE_TIMESTAMP_AT = 27
 const MAX_TIMESTAMP_AT = 35

@@ -6,7 +6,7 @@
 import { LazyModule } from '@ottla/base'
 
 interface Crc32Module {
-  crc32c(input: Uint8Array): number
+  crc32c(input: Uint8Array, previous: number): number
 }
 
 /**
@@ -24,25 +24,21 @@ const NATIVE_BYTES_MIN = 256
 const POLYNOMIAL = 0x82f63b78
 const SLICES = 8
 const TABLES = buildTables()
-/**
- * Version 1.10.7 of the module crashes the process on x64 processors without SSE 4. Version 1.10.8 runs on such
- * processors, but is five times slower on all other processors, so package.json pins 1.10.7.
- */
+/** The version that .github/dependabot.yml holds is the fastest, but crashes on x64 processors without SSE 4. */
 const crc32Module = new LazyModule<Crc32Module>('@node-rs/crc32', () => WebAssembly.validate(SIMD_MODULE))
 
-/** The CRC-32C of `buffer[start, end)` as an unsigned 32-bit number. */
-export function crc32c(buffer: Buffer, start = 0, end = buffer.length): number {
-  if (end - start < NATIVE_BYTES_MIN) return crc32cPlain(buffer, start, end)
-  const native = crc32Module.loadIfPresent()
-  if (native === undefined) return crc32cPlain(buffer, start, end)
+/**
+ * The CRC-32C of `buffer[start, end)` as an unsigned 32-bit number. `previous` is the CRC of the preceding bytes, for a
+ * running checksum.
+ */
+export function crc32c(buffer: Buffer, start = 0, end = buffer.length, previous = 0): number {
+  const native = end - start < NATIVE_BYTES_MIN ? undefined : crc32Module.loadIfPresent()
+  if (native === undefined) return crc32cPlain(buffer, start, end, previous)
   const whole = start === 0 && end === buffer.length
-  return native.crc32c(whole ? buffer : buffer.subarray(start, end))
+  return native.crc32c(whole ? buffer : buffer.subarray(start, end), previous)
 }
 
-/**
- * Computes CRC-32C in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8").
- * `previous` is the CRC of the preceding bytes, for a running checksum.
- */
+/** Like `crc32c`, in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8"). */
 export function crc32cPlain(buffer: Buffer, start: number, end: number, previous = 0): number {
   let crc = ~previous
   let at = start

@@ -23,6 +23,7 @@ export {
   batchProducerId,
   batchRecordCount,
   batchSize,
+  CRC_COVERS_FROM,
   checkCrc,
   compressionOf,
   DELETE_HORIZON_FLAG,

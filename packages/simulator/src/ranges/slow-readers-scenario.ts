@@ -88,6 +88,9 @@ async function stallDuringEvent(run: Run): Promise<string[]> {
   ) {
     return ['pinned: a stalled reader has kept a deleted segment on the disk']
   }
+  // The check of the batches withholds changed bytes, but takes them for damage.
+  if (cluster.logger(LEADER).lines.some(({ fields }) => fields['event'] === 'partition.read-failed'))
+    return [`damaged: after ${event.name}, the broker has reported a fault of its disk`]
   if (response === null)
     return event === truncate || (isOverdue && isDeleted) ? [] : [`closed: ${event.name} has ended the response`]
   const records = response.responses[0]?.partitions[0]?.records ?? Buffer.alloc(0)

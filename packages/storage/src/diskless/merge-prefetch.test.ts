@@ -40,7 +40,7 @@ function fixture(count: number, valueBytes = 10) {
       }),
     )
   const upload = async ({ batches, loaded }: Awaited<ReturnType<typeof run>>): Promise<Buffer> => {
-    const source = new ReferencedBatches(batches, { objects: { read }, clusterId: 'c', isChecked: true, loaded })
+    const source = new ReferencedBatches(batches, { objects: { read }, clusterId: 'c', loaded })
     const all = Buffer.alloc(source.size)
     await time.until(source.read(all, 0))
     return all

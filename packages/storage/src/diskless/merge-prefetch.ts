@@ -52,7 +52,7 @@ export async function prefetch(batches: readonly Buffer[], options: PrefetchOpti
   const failure = await readInParallel(small, async ({ from, to, size }) => {
     const references = batches.slice(from, to)
     const content = Buffer.allocUnsafeSlow(size)
-    await new ReferencedBatches(references, { objects: { read }, clusterId, isChecked: true }).read(content, 0)
+    await new ReferencedBatches(references, { objects: { read }, clusterId }).read(content, 0)
     for (const [at, batch] of [...batchesIn(content)].entries()) loaded.set(references[at]!, batch)
   })
   const readable = failure === null ? count : small[failure.succeeded]!.from

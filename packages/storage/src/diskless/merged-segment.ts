@@ -65,7 +65,7 @@ export async function mergeSegment(segment: Segment, options: MergeOptions): Pro
     start += size
   }
   indexes.seal()
-  const log = new ReferencedBatches(batches, { objects: { read }, clusterId, isChecked: true, loaded })
+  const log = new ReferencedBatches(batches, { objects: { read }, clusterId, loaded })
   const endOffset = batchLastOffset(batches.at(-1)!, 0) + 1
   return { baseOffset, endOffset, maxTimestamp: indexes.maxTimestamp, log, indexes }
 }

@@ -73,9 +73,9 @@ test('a read of any range resolves references to the original batches, with thei
   }
 })
 
-test('with checksum verification enabled, no part of a corrupt batch is returned, while valid batches are still served', async () => {
+test('no part of a corrupt batch is returned, while valid batches are still served', async () => {
   const { originals, batches, objects, content } = log(20)
-  const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster', isChecked: true })
+  const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster' })
   const whole = Buffer.concat(originals)
   const random = seededRandom('checked parts')
   const damaged = 10
@@ -99,4 +99,23 @@ test('a read fails if the object’s content does not match the referenced batch
   content.fill(1)
   const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster' })
   await assert.rejects(read.read(Buffer.alloc(read.size), 0), { name: 'CorruptLogError' })
+})
+
+test('a read for a fetch ends before a corrupt batch, and fails only if that is the first', async () => {
+  const { originals, batches, objects, content } = log(6)
+  const intact = Buffer.concat(originals.slice(0, 2))
+  content[intact.length + originals[2]!.length - 1]! ^= 1
+  const readCached = (_object: unknown, into: Uint8Array, from: number): boolean =>
+    content.copy(into, 0, from, from + into.length) > 0
+  const [all, rest] = [0, 2].map(
+    (from) => new ReferencedBatches(batches.slice(from), { objects, clusterId: 'cluster' }),
+  )
+  const into = Buffer.alloc(all!.size)
+  assert.deepEqual(into.subarray(0, await all!.readFirst(into, () => false)), intact)
+  assert.equal(all!.readCached(into, { readCached }), intact.length)
+  assert.equal(rest!.readCached(Buffer.alloc(rest!.size), { readCached }), 0)
+  await assert.rejects(
+    rest!.readFirst(Buffer.alloc(rest!.size), () => false),
+    /offset 1002 are corrupt/,
+  )
 })

@@ -1,6 +1,7 @@
 /**
  * Presents the batches of a diskless log in the form that consumers receive, through a file-like interface. References
- * are resolved from their objects, and get the offsets and leader epochs that the log assigned.
+ * are resolved from their objects, and get the offsets and leader epochs that the log assigned. Every read checks
+ * the CRC of each batch, even if it returns only a part of it.
  */
 
 import { assert, firstIndex } from '@ottla/base'
@@ -24,11 +25,6 @@ export type ReadObject = ObjectChunks['read']
 export interface ReferencedBatchesOptions {
   readonly objects: { readonly read: ReadObject }
   readonly clusterId: string
-  /**
-   * Whether to verify each batch's checksum, even if only part of the batch is read. Consumers verify their own
-   * batches.
-   */
-  readonly isChecked?: boolean
   /** Batches that are already in memory, keyed by their reference batch. */
   readonly loaded?: ReadonlyMap<Buffer, Buffer>
 }
@@ -51,15 +47,13 @@ export class ReferencedBatches implements ObjectSource {
   readonly #ends: Float64Array
   readonly #objects: { readonly read: ReadObject }
   readonly #clusterId: string
-  readonly #isChecked: boolean
   readonly #loaded: ReadonlyMap<Buffer, Buffer> | undefined
 
   /** `batches` come from the log, one per buffer. They must not change while this object is being read. */
-  constructor(batches: readonly Buffer[], { objects, clusterId, isChecked = false, loaded }: ReferencedBatchesOptions) {
+  constructor(batches: readonly Buffer[], { objects, clusterId, loaded }: ReferencedBatchesOptions) {
     this.#batches = batches
     this.#objects = objects
     this.#clusterId = clusterId
-    this.#isChecked = isChecked
     this.#loaded = loaded
     this.#ends = new Float64Array(batches.length)
     let end = 0
@@ -75,14 +69,14 @@ export class ReferencedBatches implements ObjectSource {
   async read(into: Uint8Array, position: number): Promise<number> {
     const buffer = Buffer.from(into.buffer, into.byteOffset, into.length)
     const count = await this.#read(buffer, position)
-    if (this.#isChecked) await this.#check(buffer.subarray(0, count), position)
+    await this.#check(buffer.subarray(0, count), position)
     return count
   }
 
   /**
    * Reads a prefix of the batches into `into`, which must be large enough for all of them. The batches may be spread
-   * over hundreds of objects, so reading stops once `isTimedOut` returns true, but at least one batch is read. Returns
-   * the byte count. Rejects like `read`.
+   * over hundreds of objects, so reading stops once `isTimedOut` returns true, but at least one batch is read. It also
+   * ends before a corrupt batch. Returns the byte count. Rejects like `read`.
    */
   async readFirst(into: Buffer, isTimedOut: () => boolean): Promise<number> {
     assert(into.length === this.size, 'The buffer must be large enough for all batches')
@@ -92,11 +86,34 @@ export class ReferencedBatches implements ObjectSource {
       await this.#readRun(run)
       done += run.into.length
     }
-    return done
+    const intactBytes = this.#intactBytes(into.subarray(0, done))
+    if (intactBytes === 0) throw this.#corrupt(0)
+    return intactBytes
   }
 
-  /** Like `readFirst`, but stops at the first batch that is not in memory, so it may read nothing. */
+  /** Whether the first byte is in memory. */
+  isCached(chunks: Pick<ObjectChunks, 'readCached'>): boolean {
+    return this.#readCached(Buffer.alloc(1), chunks) > 0
+  }
+
+  /** Like `readFirst`, but stops at the first batch that is not in memory or is corrupt, so it may read nothing. */
   readCached(into: Buffer, chunks: Pick<ObjectChunks, 'readCached'>): number {
+    return this.#intactBytes(into.subarray(0, this.#readCached(into, chunks)))
+  }
+
+  /** The size of the leading batches that have a valid CRC. */
+  #intactBytes(read: Buffer): number {
+    let index = 0
+    while (this.#startOf(index) < read.length && checkCrc(read, this.#startOf(index))) index++
+    return this.#startOf(index)
+  }
+
+  #corrupt(index: number): CorruptLogError {
+    const offset = batchBaseOffset(this.#batches[index]!, 0)
+    return new CorruptLogError(`The records at offset ${offset} are corrupt in the object store`)
+  }
+
+  #readCached(into: Buffer, chunks: Pick<ObjectChunks, 'readCached'>): number {
     let done = 0
     for (const run of this.#runsFor(into, 0)) {
       const source = this.#locate(run)
@@ -114,9 +131,7 @@ export class ReferencedBatches implements ObjectSource {
       const isInside = start >= position && this.#ends[index]! <= end
       const batch = isInside ? part.subarray(start - position) : Buffer.allocUnsafe(this.#ends[index]! - start)
       if (!isInside) await this.#read(batch, start)
-      if (!checkCrc(batch, 0)) {
-        throw new CorruptLogError(`The records at offset ${batchBaseOffset(batch, 0)} are corrupt in the object store`)
-      }
+      if (!checkCrc(batch, 0)) throw this.#corrupt(index)
       // Overwrite the part that was read earlier, which may differ from the verified bytes.
       if (!isInside) batch.copy(part, Math.max(0, start - position), Math.max(0, position - start))
     }

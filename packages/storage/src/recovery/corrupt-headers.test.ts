@@ -138,7 +138,8 @@ test('a read does not return a header that was corrupted after recovery, and log
       await w.close()
       const log = await w.open({ cleanShutdown: true, remembered: w.log.summary })
       w.flip(index * BYTES + byte, mask)
-      await assert.rejects(w.headers(log), /does not match its checksum/, `batch ${index}, byte ${byte}, mask ${mask}`)
+      const problem = /does not match its checksum|beyond the end of the log/
+      await assert.rejects(w.headers(log), problem, `batch ${index}, byte ${byte}, mask ${mask}`)
       const severities: string[] = []
       const report = ({ severity }: { severity: string }) => void severities.push(severity)
       await w.fixture.finished(verifyPath(DIRECTORY, { disk: w.fixture.disk, deep: false, report }))

@@ -11,10 +11,7 @@ import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base
 import type { Clock } from '@ottla/base/time'
 
 export const CHUNK_BYTES = 1024 * 1024
-/**
- * How long downloaded data is served from memory. Only consumers verify the checksums of records, so their retries
- * would otherwise keep a corrupt download in the cache indefinitely.
- */
+/** How long downloaded data is served from memory. Retries would otherwise keep a corrupt download there for good. */
 export const CACHED_MS_MAX = 300_000
 
 export interface ObjectChunksOptions {

@@ -5,7 +5,7 @@ import { MemoryDisk } from '@ottla/base/disk'
 import type { FileSender } from '@ottla/base/sending'
 import { MemoryFileSender } from '@ottla/base/testing/memory-file-sender.ts'
 import { CorruptLogError } from '../log-errors.ts'
-import { type LendingSegment, type LentRange, LentRanges, readFully } from './lent-ranges.ts'
+import { type LendingSegment, type LentRange, LentRanges } from './lent-ranges.ts'
 
 class TestSegment implements LendingSegment {
   readonly file = new MemoryDisk().open('/file', { create: true })
@@ -37,12 +37,15 @@ function setUp(rangesMax = 10) {
   const lender = {
     failures: [] as Error[],
     releases: 0,
-    readEvicted: async () => {},
-    failed: (error: Error) => void lender.failures.push(error),
+    failed: (_offset: number, error: Error) => void lender.failures.push(error),
     released: () => void lender.releases++,
   }
   const lend = (segment: TestSegment, position = 0, length = 100): LentRange =>
-    ranges.lend(segment, { position, length, baseOffset: 0, endOffset: 1, leaderEpoch: 0 }, lender)
+    ranges.lend(
+      segment,
+      { position, length, baseOffset: 0, endOffset: 1, leaderEpoch: 0, batchBytesMax: length },
+      lender,
+    )
   return { ranges, lender, lend, a: new TestSegment('a'), b: new TestSegment('b') }
 }
 
@@ -105,17 +108,10 @@ test('a range holds its segment and its place within the limit until it is relea
   assert.equal(new LentRanges({ sender: null, rangesMax: 2, areDescriptorsScarce: () => false }).canLend, false)
 })
 
-test('a new range does not count as cached, and its failure reaches the lender', () => {
+test('a new range does not count as cached, and its failure reaches the lender unless it was revoked', async () => {
   const { lender, lend, a } = setUp()
-  const [range, error] = [lend(a), new Error('Cannot read')]
-  range.failed(error)
-  assert.deepEqual([range.cachedMs, lender.failures], [Number.NEGATIVE_INFINITY, [error]])
-})
-
-test('a read of a range fails if even one byte is missing', async () => {
-  const { a } = setUp()
-  const into = Buffer.alloc(100)
-  await readFully(a.file, into, 900)
-  assert.deepEqual(into, Buffer.alloc(100, 'a'))
-  await assert.rejects(readFully(a.file, into, 901), CorruptLogError)
+  const [range, revoked] = [lend(a), lend(a)]
+  revoked.revoke('truncated')
+  for (const one of [range, revoked]) await assert.rejects(one.read(Buffer.alloc(100)), CorruptLogError)
+  assert.deepEqual([range.cachedMs, lender.failures.length], [Number.NEGATIVE_INFINITY, 1])
 })

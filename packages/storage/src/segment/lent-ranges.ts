@@ -11,9 +11,9 @@
  */
 import { assert, Counter } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
-import type { FileRange, FileSender, FileSpan } from '@ottla/base/sending'
+import type { FileRange, FileSender } from '@ottla/base/sending'
 import { LOG_SUFFIX } from '../files/file-names.ts'
-import { CorruptLogError } from '../log-errors.ts'
+import { type RangeBatches, RangeReader } from './range-reader.ts'
 
 export interface LendingSegment {
   readonly file: DiskFile
@@ -25,17 +25,10 @@ export interface LendingSegment {
   unpin(): void
 }
 
-/** The batches of a range. They have consecutive offsets and one leader epoch. */
-export interface RangeBatches extends FileSpan {
-  readonly baseOffset: number
-  readonly endOffset: number
-  readonly leaderEpoch: number
-}
-
 /** What a range needs from the log that has lent it. */
 export interface RangeLender {
-  readEvicted(into: Buffer, position: number): Promise<void>
-  failed(error: Error): void
+  /** Called if the batch at this offset cannot be sent, with a DiskError or a CorruptLogError. */
+  failed(offset: number, error: Error): void
   released(): void
 }
 
@@ -116,10 +109,12 @@ export class LentRange implements FileRange, RangeBatches {
   readonly baseOffset: number
   readonly endOffset: number
   readonly leaderEpoch: number
+  readonly batchBytesMax: number
   cachedMs = Number.NEGATIVE_INFINITY
   revocation: string | null = null
   onRevoked: (() => void) | null = null
   readonly #file: DiskFile
+  readonly #reader: RangeReader
   readonly #lender: RangeLender
   readonly #ranges: Set<LentRange>
 
@@ -134,7 +129,9 @@ export class LentRange implements FileRange, RangeBatches {
     this.baseOffset = batches.baseOffset
     this.endOffset = batches.endOffset
     this.leaderEpoch = batches.leaderEpoch
+    this.batchBytesMax = batches.batchBytesMax
     this.#file = segment.file
+    this.#reader = new RangeReader(segment.file, batches)
     this.#lender = lender
     this.#ranges = ranges
     ranges.add(this)
@@ -146,12 +143,18 @@ export class LentRange implements FileRange, RangeBatches {
     return this.#file
   }
 
-  readEvicted(into: Buffer, position: number): Promise<void> {
-    return this.#lender.readEvicted(into, position)
+  readCached(into: Buffer): number | null {
+    return this.#reader.readCached(into)
   }
 
-  failed(error: Error): void {
-    this.#lender.failed(error)
+  async read(into: Buffer): Promise<number> {
+    try {
+      return await this.#reader.read(into)
+    } catch (error) {
+      // The file of a revoked range may have been truncated, which is no fault.
+      if (this.revocation === null) this.#lender.failed(this.#reader.offset, error as Error)
+      throw error
+    }
   }
 
   /** Returns false if the range was revoked before. Its borrower must still release it. */
@@ -167,10 +170,4 @@ export class LentRange implements FileRange, RangeBatches {
     this.segment.unpin()
     this.#lender.released()
   }
-}
-
-/** Fills `into` in the thread pool. Rejects with DiskError or CorruptLogError. */
-export async function readFully(file: DiskFile, into: Buffer, position: number): Promise<void> {
-  if ((await file.read(into, position)) === into.length) return
-  throw new CorruptLogError(`Cannot read "${file.path}" at position ${position}: the file is truncated`)
 }

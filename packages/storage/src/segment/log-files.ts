@@ -6,8 +6,6 @@ import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base
 import type { Clock } from '@ottla/base/time'
 import type { OpenSegments } from './open-segments.ts'
 
-const CLOCK_ROUNDING_MS = 10
-
 export class LogFiles {
   readonly disk: Disk
   readonly directory: string
@@ -59,24 +57,6 @@ export class LogFiles {
   changed(segment: { readonly logPath: string }, appendedMs: number | null): void {
     if (appendedMs !== null || this.#clock?.isCorrected === true)
       this.disk.setModified(segment.logPath, appendedMs ?? this.wallMs())
-  }
-
-  /**
-   * Returns the modification time of a file if that is known to be later than the monotonic time `sinceMs`, and
-   * otherwise null.
-   */
-  modifiedAfter(path: string, sinceMs: number): bigint | null {
-    if (this.#clock === undefined) return null
-    const elapsedMs = this.#clock.monotonicMs() - sinceMs
-    const limitMs = this.#clock.wallMs() - elapsedMs + CLOCK_ROUNDING_MS
-    try {
-      // The inode of an open file is in memory, so this does not wait for the disk.
-      const stat = this.disk.stat(path)
-      return stat !== null && stat.modifiedMs > limitMs ? stat.modifiedNs : null
-    } catch (error) {
-      if (error instanceof DiskError) return null
-      throw error
-    }
   }
 
   #assertOpen(operation: string, path: string): void {

@@ -20,9 +20,8 @@ import {
   isTransactional,
 } from '@ottla/protocol/records'
 import type { ReadRequest } from '../read-lease.ts'
-import type { RangeBatches } from './lent-ranges.ts'
-import type { OffsetIndex } from './offset-index.ts'
-import { headerProblem } from './segment-read.ts'
+import { headerProblem } from './header-problem.ts'
+import type { RangeBatches } from './range-reader.ts'
 
 /** The headers of smaller batches are read together, and those of larger batches one by one. */
 const SMALL_BATCH_BYTES = 4 * 1024
@@ -36,7 +35,6 @@ const BYTES_PER_HEADER = 512
 export interface SearchedSegment {
   readonly baseOffset: number
   readonly writtenBytes: number
-  readonly offsetIndex: Pick<OffsetIndex, 'lookup' | 'batchStartAtOrBefore'>
   readonly file: Pick<DiskFile, 'readSync'>
 }
 
@@ -45,11 +43,6 @@ export interface RangeSearch {
   readonly start: number
   /** The leader epoch of the requested offset. The request's `maxOffset` must not be beyond the end of this epoch. */
   readonly leaderEpoch: number
-  /**
-   * The headers before this position need no check, so the offset index leads from the first batch to the last ones
-   * before it.
-   */
-  readonly skipsTo: number
   readonly isCached: (span: FileSpan) => boolean
   /** The buffer into which headers are read. */
   readonly window: Buffer
@@ -69,43 +62,32 @@ export function findRange(segment: SearchedSegment, request: Limits, search: Ran
   if (header?.baseOffset !== request.offset) return null
   const bytesMax = request.minOneBatch ? Math.max(request.maxBytes, header.bytes) : request.maxBytes
   const limit = Math.min(segment.writtenBytes, position + bytesMax)
-  const { offsetIndex } = segment
-  const nearEnd = Math.min(
-    offsetIndex.batchStartAtOrBefore(Math.min(limit, search.skipsTo) - 1),
-    offsetIndex.lookup(request.maxOffset - 1),
-  )
-  const { leaderEpoch } = search
-  const end = findEnd(headers, request, { position, limit, nearEnd, leaderEpoch })
-  if (end === null || !headers.areCachedUpTo(end.position)) return null
-  return { position, length: end.position - position, baseOffset: request.offset, endOffset: end.offset, leaderEpoch }
+  return walk(headers, request, { position, limit, leaderEpoch: search.leaderEpoch })
 }
 
 interface Walk {
   readonly position: number
   readonly limit: number
-  /** The position to which the walk skips once it has found data. */
-  readonly nearEnd: number
   readonly leaderEpoch: number
 }
 
-function findEnd(headers: CachedHeaders, request: Limits, walk: Walk): { position: number; offset: number } | null {
-  let [position, offset, hasData] = [walk.position, request.offset, false]
-  while (position < walk.limit && offset < request.maxOffset) {
-    const skips = hasData && walk.nearEnd > position
-    if (skips) position = walk.nearEnd
-    const header = headers.at(position)
-    if (header === null || header.leaderEpoch !== walk.leaderEpoch) return null
-    const isNext = skips
-      ? header.baseOffset > offset && header.baseOffset < request.maxOffset
-      : header.baseOffset === offset
-    if (!isNext || (!hasData && header.kind === 'other')) return null
-    offset = header.baseOffset
-    if (position + header.bytes > walk.limit) break
+function walk(headers: CachedHeaders, request: Limits, { position, limit, leaderEpoch }: Walk): RangeBatches | null {
+  let end = position
+  let endOffset = request.offset
+  let batchBytesMax = 0
+  let hasData = false
+  while (end < limit && endOffset < request.maxOffset) {
+    const header = headers.at(end)
+    if (header?.baseOffset !== endOffset || header.leaderEpoch !== leaderEpoch) return null
+    if (!hasData && header.kind === 'other') return null
+    if (end + header.bytes > limit) break
     hasData ||= header.kind === 'data'
-    position += header.bytes
-    offset = header.lastOffset + 1
+    batchBytesMax = Math.max(batchBytesMax, header.bytes)
+    end += header.bytes
+    endOffset = header.lastOffset + 1
   }
-  return hasData ? { position, offset } : null
+  if (!hasData || !headers.areCachedUpTo(end)) return null
+  return { position, length: end - position, baseOffset: request.offset, endOffset, leaderEpoch, batchBytesMax }
 }
 
 interface Header {

@@ -1,27 +1,25 @@
-/** Reads batches from a segment file, usually with a single read and without copying. */
+/**
+ * Reads batches from a segment file or object, usually with a single read and without copying, and checks their CRCs. A
+ * read ends before a corrupt batch, and fails if that is the first.
+ */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
 import {
   BATCH_OVERHEAD,
   batchBaseOffset,
   batchLastOffset,
-  batchLastOffsetDelta,
   batchLeaderEpoch,
-  batchMagic,
   batchSize,
   checkCrc,
-  MAGIC_V2,
 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
 import { noRecords, type ReadLease, type ReadRequest } from '../read-lease.ts'
-import type { RangeBatches } from './lent-ranges.ts'
+import { headerProblem } from './header-problem.ts'
 import type { OffsetIndex } from './offset-index.ts'
 import { type BlockPool, LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from './open-segments.ts'
 
 /** The requested batch usually starts within this distance of the indexed batch, so a single read covers both. */
 const LOOKUP_SLACK_BYTES = 8 * 1024
-/** The upper 32 bits of the largest offset, 2^53 − 1. */
-const OFFSET_HIGH_MAX = 0x1f_ffff
 
 /** A loaded segment, either local or in an object store. */
 export interface ReadableSegment {
@@ -33,8 +31,8 @@ export interface ReadableSegment {
 }
 
 interface SegmentRequest extends ReadRequest {
-  /** If set, a batch is corrupt if it reaches this offset, or if its CRC is wrong. */
-  readonly checkedEndOffset?: number
+  /** If set, a batch is corrupt if it reaches this offset. */
+  readonly logEndOffset?: number
 }
 
 /** Reads complete batches from the pinned segment. Returns null if all its batches end before the offset. */
@@ -128,15 +126,15 @@ function selectBatches(buffer: Buffer, request: SegmentRequest, location: ReadLo
   }
   if (from + BATCH_OVERHEAD > buffer.length) return { kind: 'more', at: from, bytes: BATCH_OVERHEAD }
   const firstBytes = batchSize(buffer, from)
-  const { checkedEndOffset = Infinity } = request
-  const checksCrc = checkedEndOffset < Infinity
-  if (batchLastOffset(buffer, from) >= checkedEndOffset)
+  if (batchLastOffset(buffer, from) >= (request.logEndOffset ?? Infinity))
     throw corrupt({ ...location, position: location.position + from }, 'its offset is beyond the end of the log')
   if (batchBaseOffset(buffer, from) >= request.maxOffset) return { kind: 'nothing' }
   if (firstBytes > request.maxBytes && !request.minOneBatch) return { kind: 'nothing' }
   if (from + firstBytes > buffer.length) return { kind: 'more', at: from, bytes: firstBytes }
-  if (checksCrc && !checkCrc(buffer, from))
-    throw corrupt({ ...location, position: location.position + from }, 'its CRC is wrong')
+  if (!checkCrc(buffer, from)) {
+    const offsets = `offsets ${batchBaseOffset(buffer, from)} to ${batchLastOffset(buffer, from)}`
+    throw corrupt({ ...location, position: location.position + from }, `its CRC is wrong (${offsets})`)
+  }
   const limit = Math.min(buffer.length, from + request.maxBytes)
   let last = from
   let to = from + firstBytes
@@ -145,7 +143,7 @@ function selectBatches(buffer: Buffer, request: SegmentRequest, location: ReadLo
     if (headerProblem(buffer, to, location.segment) !== null) break
     const next = to + batchSize(buffer, to)
     if (next > limit || batchBaseOffset(buffer, to) >= request.maxOffset) break
-    if (checksCrc && !checkCrc(buffer, to)) break
+    if (!checkCrc(buffer, to)) break
     last = to
     to = next
   }
@@ -162,35 +160,6 @@ function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadLoca
   const problem = headerProblem(buffer, at, segment)
   if (problem !== null) throw corrupt({ segment, position: position + at }, problem)
   return batchSize(buffer, at)
-}
-
-/** Returns the reason why the batch header is invalid, or null. */
-export function headerProblem(
-  buffer: Buffer,
-  at: number,
-  { baseOffset }: Pick<ReadableSegment, 'baseOffset'>,
-): string | null {
-  if (batchSize(buffer, at) < BATCH_OVERHEAD) return `its size is ${batchSize(buffer, at)}`
-  if (batchMagic(buffer, at) !== MAGIC_V2) return `its version is ${batchMagic(buffer, at)}`
-  if (batchLastOffsetDelta(buffer, at) < 0) return 'its last offset delta is negative'
-  // Read the offset as two halves, because a corrupt value may exceed the safe integer range.
-  const isOffset = buffer.readUInt32BE(at) <= OFFSET_HIGH_MAX && batchBaseOffset(buffer, at) >= baseOffset
-  return isOffset ? null : 'its offset is outside its segment'
-}
-
-/** Whether the buffer holds exactly these batches. */
-export function areExpectedBatches(
-  buffer: Buffer,
-  { baseOffset, endOffset, leaderEpoch }: RangeBatches,
-  segment: Pick<ReadableSegment, 'baseOffset'>,
-): boolean {
-  let [at, offset] = [0, baseOffset]
-  for (; at + BATCH_OVERHEAD <= buffer.length; at += batchSize(buffer, at)) {
-    if (headerProblem(buffer, at, segment) !== null) return false
-    if (batchBaseOffset(buffer, at) !== offset || batchLeaderEpoch(buffer, at) !== leaderEpoch) return false
-    offset = batchLastOffset(buffer, at) + 1
-  }
-  return at === buffer.length && offset === endOffset
 }
 
 function corrupt({ segment, position }: ReadLocation, problem: string): CorruptLogError {

@@ -26,7 +26,6 @@ import { storedTimestamp } from '../legacy/clamped-timestamps.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { type BatchVisitor, type ScanRange, scanBatches } from './batch-scan.ts'
 import type { Span } from './batch-search.ts'
-import { CheckedSpans } from './checked-spans.ts'
 import { deletedAmong, renameToDeleted, SEGMENT_SUFFIXES } from './deleted-names.ts'
 import {
   appendChecksums,
@@ -93,11 +92,8 @@ export class Segment {
    * unloaded. Only segment-read.ts and segment-ranges.ts use it.
    */
   readEnds: ReadEnds | null = null
-  /** The bytes that a consumer's range need not check: see segment-ranges.ts. Null until there are some. */
-  checked: CheckedSpans | null = null
-  #hasUncheckedCrcs = false
-  /** The modification time for which `checked` was last discarded. */
-  #foreignWriteNs: bigint | null = null
+  /** Whether a lent range could not be sent: see segment-ranges.ts. */
+  hasFailedRange = false
   /** The number of reads, syncs and scans that need the file open. */
   #pins = 0
   #file: DiskFile | null = null
@@ -262,30 +258,6 @@ export class Segment {
     if (this.bytes === 0) this.#firstTimestamp = batch.maxTimestamp
     this.activeIndexes.add(batch, this.bytes, indexIntervalBytes)
     this.bytes += batch.bytes
-  }
-
-  markChecked(from: number, to: number): void {
-    this.checked ??= new CheckedSpans()
-    this.checked.add(from, to)
-  }
-
-  markHeadersChecked(from: number, to: number): void {
-    this.markChecked(from, to)
-    this.#hasUncheckedCrcs = true
-  }
-
-  /**
-   * Whether the CRCs of these bytes need no check. Discards `checked` if it lacks CRCs, or if another program has
-   * changed the file.
-   */
-  isIntact(span: Span): boolean {
-    if (this.checked?.has(span) !== true) return false
-    const modifiedNs = this.#logFiles.modifiedAfter(this.logPath, this.unchangedSinceMs) ?? this.#foreignWriteNs
-    if (modifiedNs === this.#foreignWriteNs && !this.#hasUncheckedCrcs) return true
-    this.checked = null
-    this.#foreignWriteNs = modifiedNs
-    this.#hasUncheckedCrcs = false
-    return false
   }
 
   /** Adds the batch at this position of the segment to the header checksums. */
@@ -515,7 +487,6 @@ export class Segment {
       this.#logFiles.changed(this, lastChangeMs)
     }
     this.readEnds = null
-    this.checked?.forgetFrom(position)
     this.bytes = position
     this.writtenBytes = position
     if (position === 0) this.#firstTimestamp = null

@@ -99,9 +99,10 @@ test('a corrupt batch fails the load, and the error reports its offset', async (
   file.close()
   fixture.disk.syncAll()
   await fixture.restart()
-  assert.deepEqual(fixture.errors(), [LOAD_FAILED])
+  assert.deepEqual(fixture.errors().slice(1), [LOAD_FAILED])
+  assert.match(fixture.errors()[0]!, /^Cannot read records/)
   const { fields } = fixture.logger.lines.find(({ message }) => message === LOAD_FAILED)!
-  assert.match(String(fields['error']), /batch at offset 1: checksum mismatch/)
+  assert.match(String(fields['error']), /its CRC is wrong \(offsets 1 to 1\)/)
   assert.deepEqual([fields['topic'], fields['partition']], ['__toy_state', 0])
   const pending = fixture.read()
   await fixture.settle()
@@ -110,7 +111,7 @@ test('a corrupt batch fails the load, and the error reports its offset', async (
   assert.deepEqual(fixture.machine().events, ['apply a=1'], 'the machine was never notified that it is loaded')
   fixture.publish({ leaderEpoch: 1 })
   await fixture.settle()
-  assert.equal(fixture.errors().length, 2, 'the load is retried when the broker is next elected')
+  assert.equal(fixture.errors().length, 3, 'the load is retried when the broker is next elected')
 })
 
 test('a record without a key fails the load', async () => {

@@ -17,7 +17,6 @@ import {
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
-  checkCrc,
   isControl,
   isTransactional,
   type LogRecord,
@@ -140,7 +139,6 @@ function* applyParts(parts: readonly Buffer[], reading: Reading): Generator<void
 function* applyBatch(batch: Buffer, reading: Reading): Generator<void, void> {
   const baseOffset = batchBaseOffset(batch, 0)
   const attributes = batchAttributes(batch, 0)
-  if (!checkCrc(batch, 0)) throw new ReplayError(`Cannot load the batch at offset ${baseOffset}: checksum mismatch`)
   try {
     // Compaction retains an empty batch to preserve a producer's last sequence number.
     if (batchRecordCount(batch, 0) === 0) return

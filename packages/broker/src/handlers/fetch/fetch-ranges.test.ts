@@ -28,7 +28,7 @@ async function open(fileSender?: MemoryFileSender): Promise<FetchFixture> {
   await fixture.append(10, 3)
   await fixture.log.finished(log.whenSynced())
   ;(await fixture.fetch({ follower: 2, offset: 6, version: 15 })).release()
-  // Records in the tail are lent only if there are many, so this evicts them.
+  // Records in the tail are not lent, so this evicts them.
   fixture.log.tail.give(fixture.log.tail.take(TAIL_BYTES))
   return fixture
 }
@@ -128,13 +128,6 @@ test('the partitions beyond the limit of ranges are read, and ranges count towar
   assertHoldsNothing(fixture)
 })
 
-test('a range that cannot be read while it is sent is reported for its partition', async () => {
-  const fixture = await open(new MemoryFileSender())
-  const { partition } = await fixture.fetch()
-  ;(partition.records as MessagePart[]).find(isFileRange)!.failed(new Error('Cannot read'))
-  assert.equal(fixture.log.logger.lines.at(-1)!.fields['event'], 'partition.read-failed')
-})
-
 /** Inverts the last byte of the first batch, which only its CRC covers. */
 function corruptFirstBatch({ log: { disk } }: FetchFixture): void {
   const file = disk.open(`${DIRECTORY}/00000000000000000000.log`)
@@ -142,57 +135,42 @@ function corruptFirstBatch({ log: { disk } }: FetchFixture): void {
   file.close()
 }
 
-test('a batch with a wrong CRC is withheld, unless no other replica can read it', async () => {
+test('a batch with a wrong CRC is withheld, with a retriable error while another replica may have it', async () => {
   const fixture = await open()
   corruptFirstBatch(fixture)
   assert.equal((await fetched(fixture, {})).response.errorCode, errorCode('KAFKA_STORAGE_ERROR'))
   fixture.partition.reads.damage!.stage = 'shared'
-  assert.deepEqual((await fetched(fixture, {})).response.records, [0, 1, 2, 3, 4, 5])
+  for (const params of [{}, { readCommitted: true }, { follower: 2 }]) {
+    const { response } = await fetched(fixture, params)
+    assert.deepEqual([response.errorCode, response.records], [errorCode('CORRUPT_MESSAGE'), []])
+  }
+  assert.deepEqual((await fetched(fixture, { offset: 1 })).response.records, [1, 2, 3, 4, 5])
 })
 
-test('shared damage does not hide another corrupt batch', async () => {
+test('shared damage does not hide another corrupt batch, and is remembered', async () => {
   const fixture = await open()
   const { reads } = fixture.partition
-  reads.faulted({ offset: 3, segmentOffset: 0, error: new Error('Corrupt') })
+  const earlier = { offset: 3, segmentOffset: 0, error: new Error('Corrupt') }
+  reads.faulted(earlier)
   reads.damage!.stage = 'shared'
   corruptFirstBatch(fixture)
   await fetched(fixture, {})
-  assert.deepEqual([reads.damage!.offset, reads.awaitsFailover, reads.isCheckedAt(3)], [0, true, false])
+  assert.deepEqual([reads.damage!.offset, reads.awaitsFailover], [0, true])
+  reads.damage!.stage = 'shared'
+  reads.faulted(earlier)
+  assert.deepEqual([reads.damage!.offset, reads.awaitsFailover], [0, false])
 })
 
-test('a wrong CRC in a range is found when its reader asks for it again', async () => {
-  const fixture = await open(new MemoryFileSender())
-  corruptFirstBatch(fixture)
-  for (const expected of [undefined, 0]) {
-    assert.ok((await fetched(fixture, {})).isLent)
-    await fixture.log.time.run(1000)
-    assert.equal(fixture.partition.reads.damage?.offset, expected)
-  }
-})
-
-test('a batch that has come back corrupt from the disk is not lent', async () => {
-  const sender = new MemoryFileSender()
-  const fixture = await open(sender)
-  corruptFirstBatch(fixture)
-  sender.isCold = true
-  await fetched(fixture, { offset: 5, maxBytes: 1 })
-  sender.isCold = false
-  assert.equal((await fetched(fixture, {})).response.errorCode, errorCode('KAFKA_STORAGE_ERROR'))
-})
-
-test('a batch that another program has overwritten is not lent', async () => {
-  const fixture = await open(new MemoryFileSender())
-  await fixture.log.time.run(1000)
-  assert.ok((await fetched(fixture, {})).isLent)
-  corruptFirstBatch(fixture)
-  assert.equal((await fetched(fixture, {})).response.errorCode, errorCode('KAFKA_STORAGE_ERROR'))
-})
-
-test('a batch that another program has overwritten between two appends is not lent', async (t) => {
-  const fixture = await open(new MemoryFileSender())
-  corruptFirstBatch(fixture)
-  await fixture.append(10, 1)
-  const { response } = await fetched(fixture, {})
-  t.todo('Sendfile can send a corrupt batch that another program has put into the page cache')
-  assert.deepEqual(response.records, [])
-})
+for (const params of [{}, { follower: 2 }]) {
+  test(`a corrupt range of a ${params.follower ? 'follower' : 'consumer'} is reported as damage, and not lent again`, async () => {
+    const fixture = await open(new MemoryFileSender())
+    const { partition } = await fixture.fetch({ version: 15, ...params })
+    corruptFirstBatch(fixture)
+    const range = (partition.records as MessagePart[]).find(isFileRange)!
+    await assert.rejects(fixture.log.finished(range.read(Buffer.alloc(range.length))), /its CRC is wrong/)
+    assert.equal(fixture.log.logger.lines.at(-1)!.fields['event'], 'partition.read-failed')
+    assert.equal(fixture.partition.reads.damage?.offset, 0)
+    fixture.partition.reads.damage!.stage = 'shared'
+    assert.equal((await fetched(fixture, params)).response.errorCode, errorCode('CORRUPT_MESSAGE'))
+  })
+}

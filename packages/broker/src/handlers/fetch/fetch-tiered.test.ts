@@ -66,3 +66,24 @@ test('a consumer at the end of the log is rejected once the leader begins to rec
     if (partition.topicName === 't') partition.tiering.recovery.begin()
   assert.equal(await error(), 'NOT_LEADER_OR_FOLLOWER')
 })
+
+test('a batch that is corrupt in the object store is withheld, and the batches around it are served', async () => {
+  await using opened = await openTieredBroker({ configs: TIERED, allowsDelay: true })
+  const { fixture, client } = opened
+  const { time, objects } = fixture
+  const batches = ['first', 'amount=1000', 'last'].map((value) => batchOf({ records: [{ value }] }))
+  for (const batch of batches) assert.equal(await time.until(produceError(client, batch)), 'NONE')
+  await time.run(20_000)
+  const get = objects.get.bind(objects)
+  objects.get = async (key, range) => {
+    const part = await get(key, range)
+    const content = Buffer.from(Buffer.from(part.content).toString('latin1').replace('=1000', '=9000'), 'latin1')
+    return { ...part, content }
+  }
+  const outcomes = []
+  for (const offset of [0, 1, 2]) {
+    const { errorCode, records } = await time.until(fetchOne(client, { offset }))
+    outcomes.push(errorCode === 0 ? records?.length : errorName(errorCode))
+  }
+  assert.deepEqual(outcomes, [batches[0]!.length, 'REPLICA_NOT_AVAILABLE', batches[2]!.length])
+})

@@ -83,7 +83,7 @@ export class DisklessLog implements DisklessRecords {
     const { source, lease } = await this.#referencesAt(request)
     if (source.size === 0) return lease.kind === 'records' ? noRecords('end') : lease
     // Check the first byte, so that a read does not wait for memory only to find that it needs a download.
-    if (source.readCached(Buffer.alloc(1), chunks) === 0) return await this.#downloads.read(request)
+    if (!source.isCached(chunks)) return await this.#downloads.read(request)
     const block = await readBlocks.takeBlock(source.size, request.whenFull ?? 'exceed')
     if (block === null) return noRecords('skipped')
     const bytes = source.readCached(block.subarray(0, source.size), chunks)
