@@ -47,7 +47,7 @@ export const WRONG_CLOCK_SCENARIO: Scenario = {
     // the periods in between.
     const mayBeLate = !areAllWrong && ((isAhead && isReplaced) || ids.length === 1)
     const late = mayBeLate ? [] : await retained(run, [MORNING.name])
-    return [...early, ...late, ...(await run.finish())]
+    return [...(await run.finish()), ...early, ...late]
   },
 }
 

@@ -131,7 +131,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
    * Called before the first fetch from a leader. A follower dates its copies, so its clock must have been compared with
    * another. Rejects if `ask` does.
    */
-  async compareWith(leaderId: number, ask: () => Promise<ClockReport>): Promise<void> {
+  async compareWith(leaderId: number, ask: () => Promise<ClockReport | null>): Promise<void> {
     const peer = this.#options.peers().find(({ id }) => id === leaderId)
     if (peer !== undefined && this.#peerOffsetsMs.size === 0) this.#note(peer, await ask())
   }

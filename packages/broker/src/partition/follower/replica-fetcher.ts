@@ -23,7 +23,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
 import { LogOfflineError } from '@ottla/storage'
-import type { DeletionClock } from '../../cluster/clock/deletion-clock.ts'
+import type { ClockReport, DeletionClock } from '../../cluster/clock/deletion-clock.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { type FetchOutcome, fetchOutcome, isNewTieredReplica, leaderRange } from './fetch-outcome.ts'
 import { type FollowedPartition, OutOfSpaceError } from './followed-partition.ts'
@@ -590,14 +590,14 @@ export class ReplicaFetcher implements AsyncDisposable {
     return this.#connection
   }
 
-  async #leaderClock(connection: BrokerConnection): Promise<ResponseOf<typeof DescribeClock>> {
+  async #leaderClock(connection: BrokerConnection): Promise<ClockReport | null> {
     const response = await connection.request(
       DescribeClock,
       {},
       { timeoutMs: this.#options.settings().socketTimeoutMs },
     )
-    if (response.errorCode !== 0) throw new Error(`Cannot read the leader's clock: ${errorName(response.errorCode)}`)
-    return response
+    // A fetch needs the same permission, and reports that it is missing.
+    return response.errorCode === 0 ? response : null
   }
 
   /** Closes the connection and backs off. Any fetch that was in flight is retried on the next connection. */

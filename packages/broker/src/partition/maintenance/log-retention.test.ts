@@ -2,10 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { CorruptLogError, type Log, LogOfflineError, RemoteLogError } from '@ottla/storage'
 import { readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, NOW_MS, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
 import type { RemoteRecords } from '../remote/remote-records.ts'
+import { LogRetention, type RetainedPartition } from './log-retention.ts'
 
 const INTERVAL_MS = 300_000
 const DELAY_MS = 60_000
@@ -406,6 +409,21 @@ test('retention that is behind the clock is reported once, until it has caught u
     ['warn', 'info'],
   )
   assert.match(lines()[0]!.message, /behind the clock in t, because .* "ottla broker trust-clock"/)
+})
+
+test('retention that is behind names three topics, and counts the others', async () => {
+  const logger = new MemoryLogger()
+  const time = new FakeTime()
+  const held: RetainedPartition[] = []
+  const retention = new LogRetention({ clock: time, timers: time, logger, held: () => held })
+  for (const topicName of ['d', 'b', 'b', 'c', 'a']) {
+    held.push({ partition: { topicName, isRetentionBehind: true } } as RetainedPartition)
+    await retention.check([])
+  }
+  assert.deepEqual(
+    logger.lines.map(({ message }) => /clock in (.*), because/.exec(message)![1]),
+    ['d', 'b, d', 'b, c, d', 'a, b, c, and 1 more'],
+  )
 })
 
 test('segments and producers age only by witnessed time', async () => {
