@@ -12,6 +12,7 @@ export function advanced(spans: readonly Span[], { ranMs, nowMs }: { ranMs: numb
   const last = spans.at(-1)
   if (last === undefined) return [{ fromMs: nowMs, toMs: nowMs }]
   const endMs = last.toMs + ranMs
+  // The usual case needs no sorting. While the clock is corrected, each timestamp comes here.
   if (Math.abs(nowMs - endMs) <= CLOCK_STEP_MS_MAX && last.fromMs <= nowMs)
     return spans.with(-1, { ...last, toMs: nowMs })
   return joined([...spans.with(-1, { ...last, toMs: endMs }), { fromMs: nowMs, toMs: nowMs }], nowMs)
