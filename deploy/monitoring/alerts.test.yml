@@ -129,6 +129,7 @@ tests:
       - { series: 'ottla_background_task_failures{instance="b",task="metadata-store"}', values: '1x30' }
       - { series: 'ottla_background_task_failures{instance="a",task="settings-differ"}', values: '1x30' }
       - { series: 'ottla_background_task_failures{instance="c",task="settings-differ"}', values: '1x30' }
+      - { series: 'ottla_background_task_failures{instance="c",task="defaults-differ"}', values: '1x30' }
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing",alertname!="OttlaMetadataStoreDown"})
         eval_time: 8m

@@ -1,7 +1,7 @@
 /**
  * A broker's configuration as an immutable value: the static settings from files and the command line, overridden by
- * the dynamic settings in the metadata image. Provides typed getters for settings that the broker uses, and `text`,
- * `int` … for the others.
+ * the dynamic settings in the metadata image, and by the safer defaults of other brokers (safer-defaults.ts). Provides
+ * typed getters for settings that the broker uses, and `text`, `int` … for the others.
  */
 import { resolve } from 'node:path'
 import { assert } from '@ottla/base'
@@ -51,6 +51,9 @@ export interface BrokerConfigParts {
   readonly written: ReadonlyMap<string, string>
 }
 
+/** By the name of a setting, the configuration that provides its value instead of the broker's own. */
+type SaferDefaults = ReadonlyMap<string, BrokerConfig>
+
 export class BrokerConfig {
   readonly nodeId: number
   /**
@@ -64,16 +67,18 @@ export class BrokerConfig {
   readonly #stored: DynamicOverrides
   /** The stored settings that are in effect (see `hasDynamicListeners`). */
   readonly #dynamic: DynamicOverrides
+  readonly #safer: SaferDefaults | undefined
   /** Null until the first use. Each replica fetch needs it for each partition. */
   #selectsNearestReplica: boolean | null = null
   /** A cache of parsed numeric settings, by name. */
   readonly #numbers = new Map<string, number | null>()
 
-  constructor(parts: BrokerConfigParts, dynamic: DynamicOverrides = NO_OVERRIDES) {
+  constructor(parts: BrokerConfigParts, dynamic: DynamicOverrides = NO_OVERRIDES, safer?: SaferDefaults) {
     assert(parts.listeners.length > 0, 'A broker must have at least one listener')
     this.nodeId = parts.nodeId
     this.#parts = parts
     this.#stored = dynamic
+    this.#safer = safer
     this.#dynamic = this.hasDynamicListeners
       ? dynamic
       : { broker: withoutListenerSettings(dynamic.broker), cluster: withoutListenerSettings(dynamic.cluster) }
@@ -122,6 +127,28 @@ export class BrokerConfig {
     return new BrokerConfig(this.#parts, { ...this.#stored, ...dynamic })
   }
 
+  /**
+   * Returns a copy in which each of these settings, with its synonyms, has the value of another configuration. Every
+   * other copy has only the broker's own settings.
+   */
+  withSaferDefaults(defaults: readonly { readonly name: string; readonly safer: BrokerConfig }[]): BrokerConfig {
+    const sources = defaults.flatMap(({ name, safer }) => brokerSynonyms(name).map((one) => [one, safer] as const))
+    return new BrokerConfig(this.#parts, this.#stored, new Map(sources))
+  }
+
+  /** This broker's own settings, without the safer defaults of others. */
+  get own(): BrokerConfig {
+    return this.withDynamic({})
+  }
+
+  /** Returns the configuration of another broker, as far as `written` has its static settings. Not its listeners. */
+  ofOtherBroker(other: Pick<BrokerConfigParts, 'nodeId' | 'written'>, dynamic: DynamicOverrides): BrokerConfig {
+    return new BrokerConfig(
+      { ...this.#parts, ...other },
+      { ...dynamic, broker: withoutListenerSettings(dynamic.broker) },
+    )
+  }
+
   /** Returns a configuration in which these dynamic settings of the broker have other values. */
   withValues(values: ReadonlyMap<string, string>): BrokerConfig {
     return values.size === 0 ? this : this.withDynamic({ broker: new Map([...this.#stored.broker, ...values]) })
@@ -133,6 +160,8 @@ export class BrokerConfig {
    * itself are omitted.
    */
   settings(name: string): ConfigSetting[] {
+    const safer = this.#safer?.get(name)
+    if (safer !== undefined) return safer.settings(name)
     const names = brokerSynonyms(name)
     const found = [
       ...settingsIn(this.#stored.broker, names, CONFIG_SOURCE.dynamicBroker),
@@ -407,6 +436,8 @@ export class BrokerConfig {
   }
 
   #override(name: string): string | undefined {
+    const safer = this.#safer?.get(name)
+    if (safer !== undefined) return safer.#override(name)
     return this.#dynamic.broker.get(name) ?? this.#dynamic.cluster.get(name) ?? this.#parts.written.get(name)
   }
 

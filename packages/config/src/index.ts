@@ -62,11 +62,19 @@ export {
   groupValue,
   linkConfigProblem,
 } from './resource-config.ts'
+export {
+  type DifferingDefault,
+  defaultText,
+  differingDefaults,
+  GUARDED_DEFAULTS,
+  publishedDefaults,
+} from './safer-defaults.ts'
 export { hasPassword, isSecret } from './secret-settings.ts'
 export { signInProblems } from './sign-in.ts'
 export {
   BROKER_DYNAMIC_ONLY_KEYS,
   BROKER_KEYS,
+  brokerSynonyms,
   CLIENT_METRICS_RESOURCE_KEYS,
   GROUP_RESOURCE_KEYS,
   LINK_RESOURCE_KEYS,

@@ -45,11 +45,11 @@ groups:
           action: Run "ottla top" for the broker and the cause. Check the firewall, the certificates and the brokers' password.
           runbook: docs/reference/problems.md#brokers-cannot-connect-to-each-other
       - alert: OttlaSettingsDiffer
-        expr: max by (job) (ottla_background_task_failures{task="settings-differ"}) > 0
+        expr: max by (job) (ottla_background_task_failures{task=~"settings-differ|defaults-differ"}) > 0
         for: 20m
         labels: { severity: ticket }
         annotations:
-          summary: The brokers have different settings of authorization or audit
+          summary: The brokers have different settings of authorization, audit, retention or durability
           action: Run "ottla top" for the settings. Give all brokers the same, and restart those that you have changed.
           runbook: docs/reference/problems.md#security-settings-differ
       - alert: OttlaClusterOnHold
@@ -335,7 +335,7 @@ groups:
           action: Run "ottla cluster balancer" for the reason and the remedy.
           runbook: docs/operate/balancer.md
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-connection|peer-disk|process-stall|settings-differ|strays|retention-behind|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
+        expr: ottla_background_task_failures{task!~"metadata-hold|metadata-store|metadata-member|outdated-client|clock|certificate-renewal|certificate-expiry|disk-forecast|disk-hung|disk-slow|peer-connection|peer-disk|process-stall|settings-differ|defaults-differ|strays|retention-behind|oauth-keys-missing"} > 0 unless (ottla_background_task_failures{task="oauth-keys"} and on (instance, broker) ottla_background_task_failures{task="oauth-keys-missing"} > 0) unless on (instance, broker) ottla_background_task_failures{task="metadata-store"} > 0 unless (ottla_background_task_failures{task=~"coordinator-load|file-deletion|journal|log-cleaner|log-deletion|log-retention|metadata-copy|replication|uncleanable-log|unreadable-log"} and on (instance, broker) ottla_disk_sync_seconds{state=~"failed|hung"})
         for: 5m
         labels: { severity: ticket }
         annotations:

@@ -24,6 +24,7 @@ const SHOWN_MS = {
   clock: UNTIL_RECOVERY,
   'coordinator-load': 15 * MINUTE_MS,
   'dead-letters': 15 * MINUTE_MS,
+  'defaults-differ': UNTIL_RECOVERY,
   'disk-forecast': UNTIL_RECOVERY,
   'disk-hung': UNTIL_RECOVERY,
   'disk-slow': UNTIL_RECOVERY,

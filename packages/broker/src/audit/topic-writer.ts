@@ -6,7 +6,7 @@ import type { BrokerConfig } from '@ottla/config'
 import { AUDIT_MARK, isAuditTopic, type TopicImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
-import { AUDIT_RETENTION, AUDIT_TOPIC } from '../cluster/controller/audit-topic.ts'
+import { AUDIT_RETENTION, AUDIT_TOPIC, longestAuditRetention } from '../cluster/controller/audit-topic.ts'
 import { type ProducingParts, produceBatch } from '../partition/broker-produce.ts'
 
 export interface TopicWriterParts extends ProducingParts {
@@ -47,8 +47,8 @@ export class TopicWriter {
   }
 
   async #configure({ name, configs }: TopicImage): Promise<void> {
-    const { config, controller } = this.#parts
-    const value = config().text(AUDIT_RETENTION)!.trim()
+    const { config, image, controller } = this.#parts
+    const value = longestAuditRetention(image(), name) ?? config().text(AUDIT_RETENTION)!.trim()
     if (configs.get('retention.ms') !== value) {
       const changes = [{ operation: 'set', key: 'retention.ms', value }] as const
       const [outcome] = await controller.alterConfigs(

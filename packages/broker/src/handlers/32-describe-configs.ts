@@ -113,7 +113,7 @@ const ENTRIES_OF: {
   },
   broker(parts, name) {
     if (name === '') return clusterEntries(dynamicConfig(parts.image(), 'broker', '').values)
-    return wrongBroker(name, parts.brokerId) ?? brokerEntries(parts.config(), parts.image())
+    return wrongBroker(name, parts.brokerId) ?? brokerEntries(parts.config().own, parts.image())
   },
   'broker-logger': (parts, name) => {
     if (name === '') return invalidRequest('Broker id must not be empty')

@@ -83,7 +83,7 @@ test('only partition 0 of the metadata topic can be described', async () => {
 test('DescribeQuorum needs Describe on the cluster, and DescribeRevision needs ClusterAction', async () => {
   const denial = { error: 'CLUSTER_AUTHORIZATION_FAILED' }
   await assert.rejects(send({ denied: [['describe', 'cluster', 'kafka-cluster']] }), denial)
-  const { handle } = describeRevision({ image: () => IMAGE })
-  assert.deepEqual(handle(contextOf(0), {}), { errorCode: 0, revision: 100 })
+  const { handle } = describeRevision({ image: () => IMAGE, settingsRevision: () => 7 })
+  assert.deepEqual(handle(contextOf(0), {}), { errorCode: 0, revision: 100, settingsRevision: 7 })
   assert.throws(() => handle(contextOf(0, [['clusterAction', 'cluster', 'kafka-cluster']]), {}), denial)
 })

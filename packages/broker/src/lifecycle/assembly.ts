@@ -10,6 +10,7 @@
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
 import { PrepareLeaderTransfer } from '@ottla/protocol/apis/10022-prepare-leader-transfer.ts'
 import { DescribeRevision } from '@ottla/protocol/apis/10023-describe-revision.ts'
@@ -38,6 +39,7 @@ import { PeerFailures } from '../cluster/membership/peer-failures.ts'
 import { PeerNetwork } from '../cluster/membership/peer-network.ts'
 import { confirmSession, ImageFreshness } from '../cluster/membership/session-confirmation.ts'
 import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
+import { confirmSettings } from '../cluster/membership/settings-confirmation.ts'
 import { UnresponsiveLeaders } from '../cluster/membership/unresponsive-leaders.ts'
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import { ShareOffsets } from '../coordinator/group/share/share-offsets.ts'
@@ -56,6 +58,7 @@ import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
 import type { RequestContext } from '../handlers/request/handler.ts'
 import { deadlineOf, respondOnceOpened } from '../handlers/request/usable-topics.ts'
+import { publishMissingDefaults } from '../legacy/unpublished-defaults.ts'
 import { ConnectionLimits } from '../network/connection-limits.ts'
 import type { RangeSending } from '../network/range-sending.ts'
 import { BatchInspector } from '../partition/leader/batch-inspector.ts'
@@ -259,6 +262,14 @@ export async function assemble(
       network,
       session,
       confirm,
+      hasAllDefaults: () =>
+        publishMissingDefaults({
+          image,
+          ask: (id, request) => handling.lines.send(id, DescribeConfigs, request),
+          commit: (changes) => commitAndApply(changes, { store, watcher }),
+        }),
+      confirmByPeers: () =>
+        confirmSettings(brokerId, { image: image(), ask: (id) => handling.lines.send(id, DescribeRevision, {}) }),
       imageFreshness: new ImageFreshness(confirm, clock),
       controller: {
         alterPartitions: (request) => forwarding.client.alterPartitions(request),
@@ -565,7 +576,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, checked, lifetime, storage, services, restrict, brokerId, incarnation, config, image }: CommonParts,
+  { ports, checked, lifetime, storage, services, restrict, current, brokerId, incarnation, config, image }: CommonParts,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller' | 'restartProblem'> &
     Peers & {
@@ -700,6 +711,7 @@ function makeHandling(
     shareOffsets,
     newestImage,
     confirmedImage: async () => ((await forwarding.caughtUp()) ? image() : null),
+    settingsRevision: () => current.settingsRevision,
     revisionOf: async (id) => {
       const response = await lines.send(id, DescribeRevision, {}).catch(() => null)
       return response?.errorCode === 0 ? response.revision : null

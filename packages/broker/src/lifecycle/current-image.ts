@@ -1,12 +1,19 @@
 /**
- * Holds the broker's latest metadata image, and the broker's settings including the dynamic settings from that image. A
- * new image reaches the other components only through `publish`.
+ * Holds the broker's latest metadata image, and the broker's settings including the dynamic settings and the safer
+ * defaults from that image. A new image reaches the other components only through `publish`.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
-import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '@ottla/config'
-import { checkFinalized, emptyImage, type MetadataImage, type SupportedFeature } from '@ottla/metadata'
+import { type BrokerConfig, defaultText, differingDefaults, dynamicOverrides, NO_OVERRIDES } from '@ottla/config'
+import {
+  checkFinalized,
+  createdRevisionOf,
+  emptyImage,
+  type MetadataImage,
+  type SupportedFeature,
+} from '@ottla/metadata'
+import { DefaultDifferences } from './default-differences.ts'
 import { SecurityDifferences } from './security-differences.ts'
 
 /** A component that applies each new image synchronously. */
@@ -34,12 +41,18 @@ export class CurrentImage {
   #config: BrokerConfig
   /** The dynamic overrides that are currently applied to `#config`. */
   #overrides = NO_OVERRIDES
+  /** The safer defaults that are currently applied to `#config`, as a text to compare. */
+  #saferDefaults = '[]'
+  /** The revision of the image that has last changed `#config`. */
+  #configRevision = 0
+  readonly #defaultDifferences: DefaultDifferences
   #receivers: readonly ImageReceiver[] = []
 
   constructor(options: CurrentImageOptions) {
     this.#options = options
     this.#written = options.config
     this.#config = options.config
+    this.#defaultDifferences = new DefaultDifferences(options.logger)
     this.securityDifferences = new SecurityDifferences({ ...options, brokerId: options.config.nodeId })
   }
 
@@ -49,6 +62,12 @@ export class CurrentImage {
 
   get config(): BrokerConfig {
     return this.#config
+  }
+
+  /** No setting of an existing topic, and no default of the brokers, has changed after this revision. */
+  get settingsRevision(): number {
+    const altered = this.#image.topicsById.values().filter((topic) => topic.revision !== createdRevisionOf(topic))
+    return altered.reduce((newest, { revision }) => Math.max(newest, revision), this.#configRevision)
   }
 
   /**
@@ -73,14 +92,24 @@ export class CurrentImage {
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
     this.securityDifferences.publish(image)
     this.#image = image
-    // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition would
-    // have to apply the new `#config`.
-    const overrides = dynamicOverrides(image, nodeId)
-    if (overrides.broker !== this.#overrides.broker || overrides.cluster !== this.#overrides.cluster) {
-      this.#overrides = overrides
-      this.#config = this.#written.withDynamic(overrides)
-    }
+    if (image.configs !== before.configs || image.supports !== before.supports) this.#configure(image)
     this.#publishToReceivers()
+  }
+
+  /** Replaces `#config` only if a value has changed, because every partition has to apply the new one. */
+  #configure(image: MetadataImage): void {
+    const overrides = dynamicOverrides(image, this.#written.nodeId)
+    const own = this.#written.withDynamic(overrides)
+    const differences = differingDefaults(own, image)
+    this.#defaultDifferences.publish(differences, image)
+    const saferDefaults = JSON.stringify(differences.map(({ name, safer }) => defaultText(safer, name)))
+    const hasSameOverrides =
+      overrides.broker === this.#overrides.broker && overrides.cluster === this.#overrides.cluster
+    if (hasSameOverrides && saferDefaults === this.#saferDefaults) return
+    this.#overrides = overrides
+    this.#saferDefaults = saferDefaults
+    this.#config = own.withSaferDefaults(differences)
+    this.#configRevision = image.revision
   }
 
   #publishToReceivers(): void {

@@ -5,7 +5,7 @@
 
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
-import { BROKER_KEYS, type BrokerConfig, items, KERBEROS_RULES } from '@ottla/config'
+import { BROKER_KEYS, type BrokerConfig, items, KERBEROS_RULES, publishedDefaults } from '@ottla/config'
 import { type BrokerRegistration, endpointOf, newUuid } from '@ottla/metadata'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
@@ -142,6 +142,7 @@ function registrationOf(parts: Assembly): RegisterBroker {
     controlsAccess,
     protection: protectionOf(config),
     auditedAccess: auditedAccessOf(config),
+    defaults: publishedDefaults(config),
     // The boot id identifies the machine. All containers on a machine share its boot id, whereas each virtual machine
     // has its own.
     machine: ports.bootId(),

@@ -131,7 +131,7 @@ export class Partitions implements AsyncDisposable {
       lineage: () => lineageOf(this.#image!),
       onStray: () => this.strays.changed(),
     })
-    const { confirm } = options.cluster
+    const { confirm, hasAllDefaults, confirmByPeers } = options.cluster
     this.strays = new Strays({
       ...options,
       removals: this.#removals,
@@ -150,7 +150,11 @@ export class Partitions implements AsyncDisposable {
     })
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
-    this.#deletionGate = new DeletionGate({ ...options, confirm })
+    this.#deletionGate = new DeletionGate({
+      ...options,
+      confirm: async () => (await confirm()) && (await hasAllDefaults()),
+      confirmByPeers,
+    })
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
     this.syncMeters = new Map(options.directories.map((one) => [one, new SyncMeter(one.path, options)]))

@@ -19,6 +19,8 @@ export function noCluster(): ClusterPorts {
     network: new NodeNetwork(),
     session: LIVE_SESSION,
     confirm: async () => true,
+    hasAllDefaults: async () => true,
+    confirmByPeers: async () => true,
     imageFreshness: CURRENT_IMAGE,
     controller: { alterPartitions: unexpected, reportFailedLogs: unexpected },
     onRefused: unexpected,

@@ -45,6 +45,7 @@ const CONDITIONS: ReadonlyMap<string, Finding['severity']> = new Map([
   ['oauth-keys-missing', 'error'],
   ['peer-connection', 'error'],
   ['settings-differ', 'warning'],
+  ['defaults-differ', 'warning'],
   ['disk-slow', 'warning'],
   ['disk-forecast', 'warning'],
   ['metadata-member', 'warning'],
@@ -321,7 +322,8 @@ function conditionOf(task: string, all: readonly TaskFailure[]): Finding {
   return {
     kind: task,
     severity: CONDITIONS.get(task)!,
-    message: `Broker ${nodeId}: ${problem}.${others}`,
+    // Every broker reports the same differences, and names the brokers itself.
+    message: task === 'defaults-differ' ? `${problem}.` : `Broker ${nodeId}: ${problem}.${others}`,
     advice: `${advice}.`,
     page: '/brokers',
     code: 'task-failing',

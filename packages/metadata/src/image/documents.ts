@@ -13,7 +13,7 @@
  *                                                                    lostPageCache?, staleData? }
  *                                                                  epoch null: the revision of this document
  *   supports/<id>              { v, incarnation, features: { name: [min, max] }, controlsAccess?, protection?: { setting: value },
- *                                auditedAccess?: { setting: value },
+ *                                auditedAccess?: { setting: value }, defaults?: { setting: value },
  *                                machine?, cordoned? }
  *                                                                  the feature levels that this incarnation of the broker
  *                                                                  supports; a separate document, because controllers of
@@ -296,7 +296,7 @@ function indexesByTopic(value: unknown): ReadonlyMap<Uuid, ReadonlySet<number>> 
 }
 
 export function encodeSupports(supports: SupportsImage): string {
-  const { incarnation, ranges, controlsAccess, protection, auditedAccess, machine, cordoned = [] } = supports
+  const { incarnation, ranges, controlsAccess, protection, auditedAccess, defaults, machine, cordoned = [] } = supports
   const features = Object.fromEntries(ranges)
   return encode({
     incarnation,
@@ -304,6 +304,7 @@ export function encodeSupports(supports: SupportsImage): string {
     ...(controlsAccess === true && { controlsAccess }),
     ...(protection && { protection: Object.fromEntries(protection) }),
     ...(auditedAccess && { auditedAccess: Object.fromEntries(auditedAccess) }),
+    ...(defaults && { defaults: Object.fromEntries(defaults) }),
     machine,
     ...(cordoned.length > 0 && { cordoned }),
   })
@@ -318,6 +319,7 @@ export function decodeSupports(key: string, text: string): SupportsImage {
   const controlsAccess = fields['controlsAccess'] === true
   const protection = fields['protection']
   const auditedAccess = fields['auditedAccess']
+  const defaults = fields['defaults']
   const machine = fields['machine']
   const cordoned = fields['cordoned']
   return {
@@ -326,6 +328,7 @@ export function decodeSupports(key: string, text: string): SupportsImage {
     ...(controlsAccess && { controlsAccess }),
     ...(protection !== undefined && { protection: textMap(protection) }),
     ...(auditedAccess !== undefined && { auditedAccess: textMap(auditedAccess) }),
+    ...(defaults !== undefined && { defaults: textMap(defaults) }),
     ...(machine !== undefined && { machine: stringOf(machine) }),
     ...(cordoned !== undefined && { cordoned: arrayOf(cordoned).map(stringOf) }),
   }

@@ -84,6 +84,11 @@ export interface SupportsImage {
   readonly protection?: ReadonlyMap<string, string>
   /** The settings of `audit.access`. Absent without `audit.enable`, and for releases before 2.0. */
   readonly auditedAccess?: ReadonlyMap<string, string>
+  /**
+   * The static settings that delete data or lower durability, as far as they are set. Absent for releases before 3.0,
+   * until another broker has asked for them.
+   */
+  readonly defaults?: ReadonlyMap<string, string>
   /** A host identifier, shared by all brokers on the same machine. Absent if unknown. */
   readonly machine?: string
   /**

@@ -12,5 +12,7 @@ export const DescribeRevision = api(10_023, 'DescribeRevision', { versions: [0, 
     errorCode:      int16,
     /** The revision of the metadata store. */
     revision:       int64,
+    /** No setting has changed after this revision. Releases before 3.0 omit it. */
+    settingsRevision: int64.tag(0, 0).default(-1),
   },
 })

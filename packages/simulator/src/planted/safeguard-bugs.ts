@@ -1,4 +1,4 @@
-/** Planted bugs that each remove one of the mechanisms of the `safeguards` scenario. See bugs.ts. */
+/** Planted bugs that each remove one of the mechanisms of `safeguards` or `stale-settings`. See bugs.ts. */
 import type { PlantedBug } from './plant.ts'
 
 const MAINTENANCE = 'broker/src/partition/maintenance'
@@ -22,6 +22,42 @@ export const SAFEGUARD_BUGS: readonly PlantedBug[] = [
     focus: 'safeguards',
     what: 'A broker that is cut off from the metadata store compacts a topic that is no longer compacted',
     edits: [{ file: `${MAINTENANCE}/log-cleaner.ts`, from: '(await partition.mayDelete(sinceMs)) && ', to: '' }],
+  },
+  {
+    name: 'own-defaults-apply',
+    focus: 'stale-settings',
+    what: 'A broker with an outdated file applies its own retention, although the others keep records longer',
+    edits: [{ file: 'broker/src/lifecycle/current-image.ts', from: 'own.withSaferDefaults(differences)', to: 'own' }],
+  },
+  {
+    name: 'stopped-brokers-have-no-defaults',
+    focus: 'stale-settings',
+    what: 'A broker with an outdated file applies its own retention while the others are stopped',
+    edits: [
+      {
+        file: 'config/src/safer-defaults.ts',
+        from: 'defaults === undefined',
+        to: 'defaults === undefined || !image.sessions.has(nodeId)',
+      },
+    ],
+  },
+  {
+    name: 'full-disk-applies-stale-settings',
+    focus: 'stale-settings',
+    what: 'A broker that is cut off from the metadata store applies a lifted limit because its disk is nearly full',
+    edits: [{ file: `${MAINTENANCE}/deletion-gate.ts`, from: '(await this.#askPeers(neededMs)) && ', to: '' }],
+  },
+  {
+    name: 'silent-broker-confirms-settings',
+    focus: 'stale-settings',
+    what: 'A broker that does not respond counts as one that knows of no change',
+    edits: [
+      {
+        file: 'broker/src/cluster/membership/settings-confirmation.ts',
+        from: 'if (response?.errorCode !== 0) return false',
+        to: 'if (response?.errorCode !== 0) return true',
+      },
+    ],
   },
   {
     name: 'damaged-sole-candidate-leads',

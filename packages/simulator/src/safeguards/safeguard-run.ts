@@ -1,4 +1,4 @@
-/** The cluster of one run of the `safeguards` scenario, with a client and a topic of one partition. */
+/** The cluster of one run of `safeguards` or `stale-settings`, with a client and a topic of one partition. */
 import type { Random } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { createTopics, electLeaders } from '@ottla/client/admin'
@@ -6,6 +6,7 @@ import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import type { PartitionImage } from '@ottla/metadata'
 import { mistakeIn } from '../checkers/log-lines.ts'
+import { storedOffsets } from '../checkers/replica-logs.ts'
 import { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
 
@@ -74,6 +75,28 @@ export class SafeguardRun implements AsyncDisposable {
       this.sent.push(value)
     }
     await time.until(producer.close())
+  }
+
+  /** Restarts a broker with these settings in its file. */
+  async restartWith(id: number, settings: Readonly<Record<string, string>>): Promise<void> {
+    await this.cluster.stopBroker(id)
+    this.cluster.override(id, { settings })
+    await this.cluster.startBroker(id)
+  }
+
+  /** Leaves 4 % of the broker's disk free, which is room enough for a run. */
+  nearlyFillDisk(id: number): void {
+    const disk = this.cluster.disk(id)
+    const space = disk.space.bind(disk)
+    disk.space = (path) => {
+      const { totalBytes } = space(path)
+      return { totalBytes, usableBytes: Math.floor(totalBytes * 0.04) }
+    }
+  }
+
+  /** The number of the topic's records on the broker's disk. */
+  recordsOn(id: number): number {
+    return storedOffsets(this.cluster.disk(id), TOPIC_PARTITION).size
   }
 
   /** Waits until all replicas are in sync, and makes the first one the leader. */

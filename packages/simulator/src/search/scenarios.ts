@@ -17,6 +17,7 @@ import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { SLOW_READERS_SCENARIO } from '../ranges/slow-readers-scenario.ts'
 import { RESTORE_SCENARIO } from '../restore-scenario.ts'
 import { SAFEGUARDS_SCENARIO } from '../safeguards/safeguards-scenario.ts'
+import { STALE_SETTINGS_SCENARIO } from '../safeguards/stale-settings-scenario.ts'
 import { SITE_OUTAGE_SCENARIO } from '../site-outage-scenario.ts'
 import { STRAYS_SCENARIO } from '../strays-scenario.ts'
 import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
@@ -34,6 +35,7 @@ export const SCENARIOS: readonly Scenario[] = [
   SITE_OUTAGE_SCENARIO,
   COPY_SCENARIO,
   SAFEGUARDS_SCENARIO,
+  STALE_SETTINGS_SCENARIO,
   SLOW_READERS_SCENARIO,
   RESTORE_SCENARIO,
   STRAYS_SCENARIO,

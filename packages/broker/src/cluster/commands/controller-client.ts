@@ -239,6 +239,8 @@ export interface RegisterBroker {
   readonly protection?: ReadonlyMap<string, string>
   /** Which reads and writes the broker audits. Null without `audit.enable`. */
   readonly auditedAccess?: ReadonlyMap<string, string> | null
+  /** The broker's static settings that delete data or lower durability. */
+  readonly defaults?: ReadonlyMap<string, string>
   /** The machine id, which is the same for all brokers on one machine. Null if the system provides none. */
   readonly machine?: string | null
   /** The log directories that are cordoned in the broker's configuration file. */

@@ -52,7 +52,7 @@ export function auditReplicas(brokerCount: number): number {
  */
 export function withAuditRules(image: MetadataImage, command: CreateTopic): CreateTopic {
   const { name } = command
-  const [retention] = retentionsFor(image, name)
+  const retention = longestAuditRetention(image, name)
   const isMarked = command.configs.some((setting) => setting.name === AUDIT_MARK)
   if (retention === undefined && isMarked) throw reservedMark()
   if (retention === undefined) return command
@@ -86,6 +86,12 @@ export function auditDeletionError(image: Image, { name, configs }: TopicImage):
   if (!isAuditTopic(configs) || retentionsFor(image, name).length === 0) return null
   const advice = 'restart every broker without audit.enable first'
   return new ProtocolError('POLICY_VIOLATION', `Cannot delete the audit topic "${name}": ${advice}`)
+}
+
+/** Returns the longest retention time of the brokers that write to this topic, or undefined if there are none. */
+export function longestAuditRetention(image: Image, topic: string): string | undefined {
+  const retentions = retentionsFor(image, topic)
+  return retentions.find((ms) => Number(ms) < 0) ?? retentions.sort((left, right) => Number(right) - Number(left))[0]
 }
 
 /** The retention times of the brokers that write to this topic, including those that are stopped. */

@@ -54,6 +54,7 @@ export function planRegisterBroker(
     controlsAccess = false,
     protection,
     auditedAccess,
+    defaults,
     machine,
     cordoned = [],
   } = command
@@ -73,6 +74,7 @@ export function planRegisterBroker(
     controlsAccess,
     ...(protection && { protection }),
     ...(auditedAccess && { auditedAccess }),
+    ...(defaults && { defaults }),
     ...(typeof machine === 'string' && { machine }),
     cordoned,
   }

@@ -92,6 +92,8 @@ export function* planLiveness(image: MetadataImage, options: LivenessOptions): G
 export function needsReconciling(before: MetadataImage, image: MetadataImage, config: BrokerConfig): boolean {
   const { brokers, sessions, features, configs, topicsById } = before
   if (image.brokers !== brokers || image.sessions !== sessions || image.features !== features) return true
+  // The defaults of each broker can change those of all.
+  if (image.supports !== before.supports) return true
   // A demotion also depends on the settings of its topic.
   if (hasImpairedDisks(image) && (image.offlineReplicas !== before.offlineReplicas || image.topicsById !== topicsById))
     return true

@@ -47,6 +47,8 @@ export interface BrokerParts {
   confirmedImage(): Promise<MetadataImage | null>
   /** Asks another broker which revision of the metadata it has applied. Resolves with null if it does not say. */
   revisionOf(brokerId: number): Promise<number | null>
+  /** See `CurrentImage.settingsRevision`. */
+  settingsRevision(): number
   readonly deletedTopics: DeletedTopics
   /** The feature levels that this version of the broker supports. */
   readonly features: readonly SupportedFeature[]

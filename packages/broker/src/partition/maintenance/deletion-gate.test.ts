@@ -13,15 +13,21 @@ function fixture() {
     await time.sleep(store.delayMs)
     return store.isCurrent
   }
+  const peers = { questions: 0, delayMs: 10, agree: false }
+  const confirmByPeers = async () => {
+    peers.questions++
+    await time.sleep(peers.delayMs)
+    return peers.agree
+  }
   const space = (path: string) => {
     if (path === '/unreadable') throw new DiskError('Cannot read the free space', 'EIO')
     if (path === '/bug') throw new TypeError('a bug')
     return { totalBytes: 100, usableBytes: path === '/full' ? 4 : 5 }
   }
   const disk = { space }
-  const gate = new DeletionGate({ confirm, disk, clock: time, timers: time, logger })
+  const gate = new DeletionGate({ confirm, confirmByPeers, disk, clock: time, timers: time, logger })
   const permits = (directory = '/data', sinceMs = time.monotonicMs()) => time.until(gate.permits(directory, sinceMs))
-  return { time, store, gate, permits, logger, events: () => logger.lines.map(({ fields }) => fields['event']) }
+  return { time, store, peers, gate, permits, logger, events: () => logger.lines.map(({ fields }) => fields['event']) }
 }
 
 test('the logs of one round share a read, and a long round reads again', async () => {
@@ -43,16 +49,40 @@ test('a read that began before a round does not confirm it', async () => {
   assert.equal(store.reads, 2)
 })
 
-test('an outage pauses deletion except on a nearly full disk, and each change is logged once', async () => {
+test('on a nearly full disk, the other brokers may confirm the settings, once for each round', async () => {
+  const { time, store, peers, permits } = fixture()
+  store.isCurrent = false
+  peers.agree = true
+  assert.deepEqual([await permits(), peers.questions], [false, 0])
+  const sinceMs = time.monotonicMs()
+  assert.equal(await permits('/full', sinceMs), true)
+  peers.agree = false
+  assert.deepEqual([await permits('/full', sinceMs), peers.questions], [true, 1])
+  const nextMs = time.monotonicMs()
+  assert.deepEqual([await permits('/full', nextMs), await permits('/full', nextMs), peers.questions], [false, false, 2])
+})
+
+test('a round does not wait for a broker that does not respond, and a stop ends its permission', async () => {
+  const { time, store, peers, gate, permits } = fixture()
+  store.isCurrent = false
+  await permits()
+  Object.assign(peers, { agree: true, delayMs: 10 * CONFIRMATION_MS_MAX })
+  const startMs = time.monotonicMs()
+  assert.deepEqual([await permits('/full'), time.monotonicMs() - startMs], [false, CONFIRMATION_MS_MAX])
+  peers.delayMs = 10
+  time.after(5, () => gate[Symbol.dispose]())
+  assert.deepEqual([await permits('/full'), await permits('/full'), peers.questions], [false, false, 2])
+})
+
+test('an outage pauses deletion, also on a nearly full disk, and each change is logged once', async () => {
   const { time, store, permits, logger, events } = fixture()
   store.isCurrent = false
-  assert.deepEqual([await permits(), await permits('/full'), events().length], [false, true, 2])
-  assert.equal(await permits('/full'), true)
+  assert.deepEqual([await permits(), await permits('/full'), events().length], [false, false, 1])
   await time.run(60_000)
   assert.equal(await permits(), false)
   store.isCurrent = true
   await time.run(2_000)
-  assert.deepEqual(events(), ['retention.paused', 'retention.unconfirmed', 'retention.resumed'])
+  assert.deepEqual(events(), ['retention.paused', 'retention.resumed'])
   assert.ok(logger.lines.every(({ fields }) => fields['task'] === 'log-deletion'))
   assert.equal(await permits(), true)
 })
@@ -112,8 +142,9 @@ test('a confirmation serves the rounds that began before it, for ten seconds', a
 })
 
 test('a disk that does not report its free space is not considered full', async () => {
-  const { store, permits } = fixture()
+  const { store, peers, permits } = fixture()
   store.isCurrent = false
+  peers.agree = true
   assert.equal(await permits('/unreadable'), false)
   await assert.rejects(permits('/bug'), TypeError)
 })

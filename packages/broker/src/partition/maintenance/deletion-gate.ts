@@ -1,19 +1,19 @@
 /**
  * Decides whether retention and compaction may delete records now.
  *
- * Invariant: a round deletes only with an image that includes every change committed before the round began. A broker
+ * Invariant: a round deletes only with settings that include every change acknowledged before the round began. A broker
  * that is cut off from the metadata store would otherwise apply a limit that has since been raised, and the other
  * replicas would adopt its log start offset once it leads the partition.
  *
- * While the image cannot be confirmed, deletion is paused. The exception is a disk that is nearly full: a full disk
- * takes its partitions offline, so the last known settings apply there.
+ * While the store cannot confirm the image, deletion is paused. A nearly full disk cannot wait for the store, so there
+ * the other brokers may confirm the settings instead. They do not confirm the rest of the image, such as the ISRs.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, pause, type Timer, type Timers, withTimeout } from '@ottla/base/time'
 
-/** How long a round waits for the metadata store before deletion is paused. */
+/** How long a round waits for the metadata store before deletion is paused, and then for the other brokers. */
 export const CONFIRMATION_MS_MAX = 5_000
 /** A long round confirms the image again after this time. */
 export const CONFIRMATION_AGE_MS_MAX = 10_000
@@ -27,6 +27,8 @@ const TASK = taskFields('log-deletion')
 export interface DeletionGateOptions {
   /** See `confirmSession`. */
   readonly confirm: () => Promise<boolean>
+  /** See `confirmSettings`. */
+  readonly confirmByPeers: () => Promise<boolean>
   readonly disk: Pick<Disk, 'space'>
   readonly clock: Clock
   readonly timers: Timers
@@ -37,9 +39,11 @@ export class DeletionGate implements Disposable {
   readonly #options: DeletionGateOptions
   /** The image includes every commit that completed before this monotonic time. */
   #currentAtMs = Number.NEGATIVE_INFINITY
-  #state: 'open' | 'paused' | 'paused, and overridden' | 'closed' = 'open'
+  #state: 'open' | 'paused' | 'closed' = 'open'
   /** Resolves when the confirmation in flight has ended or timed out. Null if there is none. */
   #confirming: Deferred<void> | null = null
+  /** The last question to the other brokers, with the monotonic time at which it began. */
+  #asked = { atMs: Number.NEGATIVE_INFINITY, isConfirmed: Promise.resolve(false) }
   #timer: Timer | null = null
   readonly #closed = new AbortController()
 
@@ -60,7 +64,8 @@ export class DeletionGate implements Disposable {
       await this.#confirming!.promise
     }
     if (this.#state === 'open') return true
-    return this.#state !== 'closed' && this.#overrides(directory)
+    if (this.#state === 'closed' || !isNearlyFull(this.#options.disk, directory)) return false
+    return (await this.#askPeers(neededMs)) && !this.#closed.signal.aborted
   }
 
   /** Permits no further deletion. */
@@ -101,7 +106,7 @@ export class DeletionGate implements Disposable {
     assert(this.#state === 'open', 'Only an open gate awaits a confirmation')
     this.#state = 'paused'
     this.#options.logger.warn(
-      'Retention and compaction are paused because this broker cannot confirm that its topic settings are current. Restore its connection to the metadata store. On a disk with less than 5% free space, the last known settings apply',
+      'Retention and compaction are paused because this broker cannot confirm that its settings are current. Restore its connections to the metadata store and the other brokers. On a disk with less than 5% free space, they continue if all brokers confirm the settings',
       { event: 'retention.paused', ...TASK },
     )
   }
@@ -113,16 +118,15 @@ export class DeletionGate implements Disposable {
     this.#options.logger.info('Retention and compaction have resumed', { event: 'retention.resumed', ...TASK })
   }
 
-  #overrides(directory: string): boolean {
-    if (!isNearlyFull(this.#options.disk, directory)) return false
-    if (this.#state === 'paused') {
-      this.#options.logger.error(
-        'A disk is nearly full, so retention and compaction apply the last known topic settings, which may be stale. Restore the connection to the metadata store, and do not raise retention limits until then',
-        { event: 'retention.unconfirmed', ...TASK, directory },
-      )
+  /** The logs of a round share one question, whatever its answer. */
+  #askPeers(neededMs: number): Promise<boolean> {
+    const { confirmByPeers, clock, timers } = this.#options
+    if (this.#asked.atMs < neededMs) {
+      const atMs = clock.monotonicMs()
+      const bounds = { timers, timeoutMs: CONFIRMATION_MS_MAX, onTimeout: () => false }
+      this.#asked = { atMs, isConfirmed: withTimeout(confirmByPeers, bounds) }
     }
-    this.#state = 'paused, and overridden'
-    return true
+    return this.#asked.isConfirmed
   }
 }
 

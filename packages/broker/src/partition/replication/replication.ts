@@ -34,6 +34,10 @@ export interface ClusterPorts {
   readonly session: BrokerSession
   /** See `confirmSession`. */
   readonly confirm: () => Promise<boolean>
+  /** See `publishMissingDefaults`. */
+  readonly hasAllDefaults: () => Promise<boolean>
+  /** See `confirmSettings`. */
+  readonly confirmByPeers: () => Promise<boolean>
   readonly imageFreshness: PartitionPorts['imageFreshness']
   readonly controller: Pick<ControllerClient, 'alterPartitions' | 'reportFailedLogs'>
   readonly compareClocks?: ReplicaFetchersOptions['compareClocks']
