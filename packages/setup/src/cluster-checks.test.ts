@@ -75,6 +75,56 @@ test('a file that lacks a later change is refused on a new machine, and --force 
   assert.match(site.output, /Warning: The running brokers have audit.enable=true/)
 })
 
+const OUTDATED = '/prod/replaced/1/kafka2.host'
+
+test('a file with an earlier retention is refused on a new machine, even if one host has missed the change too', async () => {
+  const site = await siteWith(NAMES, { set: [['log.retention.ms', '40000']] })
+  await site.prod.update({ set: [['log.retention.ms', '-1']] })
+  await site.install('kafka3')
+  await site.restart()
+  site.boot('kafka2')
+  await site.refuses(
+    /^The running brokers have log.retention.ms=-1, but this file has log.retention.ms=40000\nInstall the newest/,
+    {
+      ...REPLACE,
+      file: OUTDATED,
+    },
+  )
+  assert.equal((await site.install('kafka2', REPLACE))!.error, null)
+  assert.doesNotMatch(site.output, /Warning/)
+})
+
+test('an installed host refuses a file that lacks a change of retention which all others have', async () => {
+  const site = await siteWith(NAMES, { set: [['log.retention.hours', '1']] })
+  await site.prod.update({ unset: ['log.retention.hours'] })
+  for (const name of ['kafka1', 'kafka3']) await site.install(name)
+  await site.restart()
+  await site.refuses(/have no log.retention.hours, but this file has log.retention.hours=1\n.*\n.*--force/, {
+    file: OUTDATED,
+  })
+  assert.equal((await site.install('kafka2'))!.error, null)
+})
+
+test('a renewal is not stopped by a hand edit of the retention on one host, or on all', async () => {
+  const site = await siteWith(NAMES)
+  for (const names of [['kafka1'], ['kafka2', 'kafka3']]) {
+    await editAll(site, (text) => `${text}log.retention.ms=-1\n`, names)
+    await site.prod.renew({})
+    for (const name of ['kafka1', 'kafka2']) assert.equal((await site.install(name))!.error, null)
+  }
+})
+
+test("a dynamic setting that hides the value in the brokers' files is no difference", async () => {
+  const site = await siteWith(['kafka1'], { ...POSTGRES, set: [['log.retention.ms', '-1']] })
+  const askBroker: AskBroker = async () => {
+    const settings = settingsIn(serverProperties(site.fileOf('kafka1')))
+    settings.delete('log.retention.ms')
+    const overrides = ['log.roll.ms', 'log.retention.ms'].map((name) => ({ name, value: '5', nodeId: null }))
+    return { ...view([], settings), overrides }
+  }
+  await planInstallation(site.targetOf('kafka2', { askBroker }))
+})
+
 test('a further broker that is being drained may stay on a disk that has outlived its machine', async () => {
   const site = await siteWith(NAMES, { postgres: 'postgres://me@db/app' })
   site.brokers.set(2002, 'kafka2').set(1001, 'kafka1')
@@ -84,7 +134,7 @@ test('a further broker that is being drained may stay on a disk that has outlive
   await site.install('kafka2')
 })
 
-test('an installed host takes new credentials only once the brokers accept them, and a renewal asks nobody first', async () => {
+test('an installed host takes new credentials only once the brokers accept them, and a renewal needs no password of admin', async () => {
   const site = await siteWith(NAMES)
   const text =
     'listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config=ScramLoginModule required username="b" password="c";'
@@ -142,6 +192,7 @@ const view = (brokers: BrokerView['brokers'] = [], settings = new Map<string, st
   clusterId: 'ours',
   brokers,
   settings,
+  overrides: [],
 })
 
 /** Returns the warnings and the error for kafka2, if the others answer with these brokers and further settings. */

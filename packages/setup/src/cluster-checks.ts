@@ -1,13 +1,13 @@
 /** The checks of `ottla setup install` against the brokers that run on other hosts. None of them changes anything. */
 import { listed } from '@ottla/base'
 import type { ClientTls } from '@ottla/base/tls'
-import { HOST_ID_STEP } from '@ottla/config'
+import { GUARDED_DEFAULTS, HOST_ID_STEP } from '@ottla/config'
 import { AGREED_SETTINGS, comparable, isFixed, OF_ONE_HOST } from './broker-settings.ts'
 import { certificatesIn, tlsOf } from './certificates.ts'
 import { RESPONSE_MS_MAX } from './etcd-members.ts'
 import { brokerSettingsIn, type FileChange } from './file-changes.ts'
 import { DATA, othersOf } from './host-checks.ts'
-import { PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
+import { adminOf, PORTS, SETTINGS_DIRECTORY } from './host-file.ts'
 import type { AskBroker, BrokerView, SaslUser, Target } from './machine.ts'
 import { BROKER_JAAS, saslUserIn, serverProperties, settingsIn } from './system-files.ts'
 
@@ -34,9 +34,17 @@ export async function askOthers(target: Target, changes: readonly FileChange[]):
   return credentials === null ? new Map() : await ask(target, { login: credentials, hosts: othersOf(target.file) })
 }
 
-/** Throws if the file gives an installed host credentials that the running brokers reject. */
-export async function checkNewCredentials(target: Target, changes: readonly FileChange[]): Promise<void> {
-  if (brokerSettingsIn(changes).changed?.includes(BROKER_JAAS)) checkAccepted(await askOthers(target, changes))
+/**
+ * Throws if the file gives an installed host credentials that the running brokers reject, or lacks a change of a guarded
+ * default that all of them have. A hand edit on one host, or a changed password of admin, does not stop a renewal.
+ */
+export async function checkInstalledHost(target: Target, changes: readonly FileChange[]): Promise<void> {
+  const { changed, text } = brokerSettingsIn(changes)
+  if (changed?.includes(BROKER_JAAS)) checkAccepted(await askOthers(target, changes))
+  const running = [...viewsIn(await askAsAdmin(target, othersOf(target.file))).values()]
+  const comparison = new Comparison(target, [settingsIn(serverProperties(target.file)), settingsIn(text)])
+  const names = GUARDED_DEFAULTS.filter((name) => running.every((view) => comparison.lacks(name, view)))
+  if (running.length > 0) refuse(target, comparison.problemOf(names, running))
 }
 
 /** Throws unless a broker with these files would work with the running ones. In a new cluster, none runs yet. */
@@ -48,11 +56,14 @@ export async function checkCluster(
   const views = viewsIn(answers)
   if (views.size === 0) return await checkNoneRuns(target, changes)
   const own = settingsIn(brokerSettingsIn(changes).text)
-  const problems = [
+  refuse(target, [
     ...takenId(target, views),
     ...missingBrokers(target, { own, views }),
     ...(await differences(target, { own, views })),
-  ]
+  ])
+}
+
+function refuse(target: Target, problems: readonly string[]): void {
   if (problems.length === 0) return
   if (!target.isForced) throw new Error(`${problems.join('\n')}\nTo install this file anyway, add --force`)
   for (const problem of problems) target.warn(`Warning: ${problem}\n`)
@@ -72,6 +83,10 @@ async function ask(
     if (rejectionIn(answers) === null || attempt === AUTHENTICATION_ATTEMPTS_MAX) return answers
     await machine.timers.sleep(AUTHENTICATION_BACKOFF_MS, { signal })
   }
+}
+
+function askAsAdmin(target: Target, hosts: readonly string[]): Promise<Answers> {
+  return ask(target, { login: adminOf(target.file.cluster), hosts, withSettings: true })
 }
 
 function viewsIn(answers: Answers): Map<string, BrokerView> {
@@ -154,37 +169,60 @@ function missingBrokers({ machine, file }: Target, { own, views }: Compared): st
   ]
 }
 
-/** A value that the directory has had before is no difference: the rollout of its change has not reached that broker. */
 async function differences(target: Target, { own, views }: Compared): Promise<string[]> {
-  const { cluster, host } = target.file
-  const credentials = { mechanism: 'SCRAM-SHA-256', username: 'admin', password: cluster.passwords.admin } as const
-  const answers = await ask(target, { login: credentials, hosts: [...views.keys()], withSettings: true })
-  const running = [...viewsIn(answers).values()].map(({ settings }) => settings)
+  const answers = await askAsAdmin(target, [...views.keys()])
+  const running = [...viewsIn(answers).values()]
   if (running.length === 0) {
     const [reason] = answers.values().flatMap((answer) => (answer.type === 'answered' ? [] : [answer.reason]))
     return [
       `Cannot read the settings of the running brokers as the user admin (${reason}). If its password has changed, run: ottla setup update DIRECTORY --admin-password-file FILE`,
     ]
   }
-  const earlier = cluster.history.flatMap(({ earlierSettings: settings }) =>
-    settings === null ? [] : [settingsIn(serverProperties({ cluster: { ...cluster, settings }, host }))],
-  )
-  const isKnown = (name: string): boolean =>
-    running.some((theirs) =>
-      [own, ...earlier].some((ours) => comparable(name, ours.get(name)) === comparable(name, theirs.get(name))),
-    )
-  const valueText = (name: string, settings: Compared['own']) =>
-    settings.has(name) ? `${name}=${settings.get(name)}` : `no ${name}`
-  const isOfOneHost = (name: string) =>
-    [...OF_ONE_HOST, ...SET_AT_START].includes(name) ||
-    cluster.hosts.some(({ settings }) => settingsIn(settings.join('\n')).has(name))
-  const lacking = [...running[0]!.keys()].filter(
-    (name) => !AGREED_SETTINGS.includes(name) && !isFixed(name, target.file) && !isOfOneHost(name) && !isKnown(name),
+  const comparison = new Comparison(target, [own])
+  const isUnknown = (name: string) => running.every((view) => comparison.lacks(name, view))
+  // One broker suffices, because the others may be the ones that have missed the change.
+  const refused = [
+    ...AGREED_SETTINGS.filter(isUnknown),
+    ...GUARDED_DEFAULTS.filter((name) => running.some((view) => comparison.lacks(name, view))),
+  ]
+  const lacking = [...running[0]!.settings.keys()].filter(
+    (name) => !refused.includes(name) && !isFixed(name, target.file) && isUnknown(name),
   )
   if (lacking.length > 0)
     target.warn(`Warning: The running brokers have other values of ${listed(lacking)} than this file. ${IF_STALE}\n`)
-  const lines = AGREED_SETTINGS.filter((name) => !isKnown(name)).map(
-    (name) => `The running brokers have ${valueText(name, running[0]!)}, but this file has ${valueText(name, own)}`,
-  )
-  return lines.length === 0 ? [] : [`${lines.join('\n')}\n${IF_STALE}`]
+  return comparison.problemOf(refused, running)
+}
+
+/** Compares the settings that a host would have with those of running brokers. */
+class Comparison {
+  /** A value that the directory has had before is no difference: the rollout of its change has not reached that broker. */
+  readonly #known: readonly Compared['own'][]
+  readonly #ofOneHost: ReadonlySet<string>
+
+  /** The first of `own` is shown as the file's. */
+  constructor({ file: { cluster, host } }: Target, own: readonly Compared['own'][]) {
+    const earlier = cluster.history.flatMap(({ earlierSettings: settings }) =>
+      settings === null ? [] : [settingsIn(serverProperties({ cluster: { ...cluster, settings }, host }))],
+    )
+    this.#known = [...own, ...earlier]
+    const ofHosts = settingsIn(cluster.hosts.flatMap(({ settings }) => settings).join('\n'))
+    this.#ofOneHost = new Set([...OF_ONE_HOST, ...SET_AT_START, ...ofHosts.keys()])
+  }
+
+  /** Whether the broker is known to have a value that this file has never had. */
+  lacks(name: string, { settings, overrides }: BrokerView): boolean {
+    if (this.#ofOneHost.has(name) || overrides.some((one) => one.name === name)) return false
+    const theirs = comparable(name, settings.get(name))
+    return !this.#known.some((ours) => comparable(name, ours.get(name)) === theirs)
+  }
+
+  problemOf(names: readonly string[], running: readonly BrokerView[]): string[] {
+    const valueText = (name: string, settings: Compared['own']) =>
+      settings.has(name) ? `${name}=${settings.get(name)}` : `no ${name}`
+    const lines = names.map((name) => {
+      const { settings } = running.find((view) => this.lacks(name, view))!
+      return `The running brokers have ${valueText(name, settings)}, but this file has ${valueText(name, this.#known[0]!)}`
+    })
+    return lines.length === 0 ? [] : [`${lines.join('\n')}\n${IF_STALE}`]
+  }
 }

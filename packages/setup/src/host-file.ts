@@ -106,6 +106,10 @@ export function certificateNamesOf({ name, names, outside }: Host): string[] {
   return [...new Set([name, ...names, outside?.name ?? name])]
 }
 
+export function adminOf({ passwords }: Cluster) {
+  return { mechanism: 'SCRAM-SHA-256', username: 'admin', password: passwords.admin } as const
+}
+
 export function revisionOf({ history }: Cluster): number {
   return history.length
 }

@@ -197,7 +197,7 @@ test('a host behind NAT asks its broker at the loopback address, and one that do
   ] as const) {
     const asked: string[] = []
     const askBroker: AskBroker = async (address, how) => {
-      asked.push(`${address} ${how.tls.checksHostName}`)
+      if (!how.withSettings) asked.push(`${address} ${how.tls.checksHostName}`)
       return address === closed ? { type: 'unreachable', reason: 'no' } : site.host('kafka2').askBroker(address, how)
     }
     assert.match(await reportOf(site, 'kafka2', { askBroker }), /ready and in sync/)
@@ -209,7 +209,7 @@ test('a broker that rejects this host fails the command, and one that has accept
   const site = await siteWith(NAMES)
   const asked: string[] = []
   const askBroker: AskBroker = async (address, how) => {
-    asked.push(address)
+    if (!how.withSettings) asked.push(address)
     return address === 'kafka3:9093' ? { type: 'rejected', reason: 'no' } : site.host('kafka2').askBroker(address, how)
   }
   assert.match(await reportOf(site, 'kafka2', { askBroker }), /broker 3 on kafka3 rejects this host: no\./)

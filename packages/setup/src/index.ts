@@ -1,5 +1,6 @@
 /** The library of `ottla setup`. */
 export { certificatesIn, earlyCaOf, expiryOf } from './certificates.ts'
+export { overrideNotes } from './dynamic-overrides.ts'
 export { type FileChange, ownershipOf, partsText, withoutSecrets } from './file-changes.ts'
 export { type Cluster, fileText, type HostFile, parseHostFile, revisionOf } from './host-file.ts'
 export { RECORD } from './host-record.ts'

@@ -1,7 +1,7 @@
 /** Decides everything that an installation does, and changes nothing. */
 import { join } from 'node:path'
 import { errorMessageOf } from '@ottla/base'
-import { askOthers, checkCluster, checkNewCredentials } from './cluster-checks.ts'
+import { askOthers, checkCluster, checkInstalledHost } from './cluster-checks.ts'
 import { etcdSetting, hasEtcdData } from './etcd-data.ts'
 import { EtcdMembers, type Replacement } from './etcd-members.ts'
 import { type Accounts, type FileChange, isMarked, planFiles } from './file-changes.ts'
@@ -48,7 +48,7 @@ async function planHost(target: Target): Promise<Plan> {
   const [ottla, etcd] = await Promise.all([serviceOf(machine, 'ottla'), serviceOf(machine, 'etcd')])
   const isComplete = !isFirstRun && machine.read(CLUSTER_ID_FILE) !== null
   const changes = await planFiles(target, { isComplete })
-  if (isComplete) await checkNewCredentials(target, changes)
+  if (isComplete) await checkInstalledHost(target, changes)
   else {
     const answers = await askOthers(target, changes)
     const running = answers.values().find((answer) => answer.type === 'answered')

@@ -76,4 +76,6 @@ export interface BrokerView {
   }[]
   /** With `withSettings`, those in the broker's file, without secrets. */
   readonly settings: ReadonlyMap<string, string>
+  /** With `withSettings`, the dynamic settings. One hides the file's value. `nodeId` is null if it is for all brokers. */
+  readonly overrides: readonly { readonly name: string; readonly value: string; readonly nodeId: number | null }[]
 }

@@ -1,7 +1,7 @@
 /** Connects `ottla setup` to running brokers. */
 import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { describeConfigs, listBrokers } from '@ottla/client/admin'
+import { type ConfigSource, describeConfigs, listBrokers } from '@ottla/client/admin'
 import { AuthenticationError, BrokersUnreachableError } from '@ottla/client/errors'
 import type { AskBroker } from '@ottla/setup'
 import type { CommandContext } from '../context.ts'
@@ -17,8 +17,10 @@ export function askBrokerWith({ openClient, signal }: CommandContext): AskBroker
       const brokers = await listBrokers(client, signal)
       const asked =
         brokers.find(({ host, port }) => `${host}:${port}` === address) ?? brokers.find(({ isFenced }) => !isFenced)
-      const settings = withSettings ? await fileSettingsOf(client, { nodeId: asked!.nodeId, signal }) : new Map()
-      return { type: 'answered', clusterId: client.metadata.clusterId, brokers, settings }
+      const settings = withSettings
+        ? await settingsOf(client, { nodeId: asked!.nodeId, signal })
+        : { settings: new Map(), overrides: [] }
+      return { type: 'answered', clusterId: client.metadata.clusterId, brokers, ...settings }
     } catch (error) {
       signal.throwIfAborted()
       return {
@@ -29,10 +31,19 @@ export function askBrokerWith({ openClient, signal }: CommandContext): AskBroker
   }
 }
 
-async function fileSettingsOf(client: Client, { nodeId, signal }: { nodeId: number; signal: AbortSignal }) {
+async function settingsOf(client: Client, { nodeId, signal }: { nodeId: number; signal: AbortSignal }) {
   const resource = { type: 'broker', name: `${nodeId}` } as const
   const [description] = await describeConfigs(client, [resource], { signal, timeoutMs: ANSWER_MS_MAX })
   if (description!.error !== null) throw description!.error
-  const entries = description!.entries.filter(({ source, value }) => source === 'static-broker' && value !== null)
-  return new Map(entries.map(({ name, value }) => [name, value!]))
+  const from = (wanted: ConfigSource) =>
+    description!.entries.flatMap(({ name, value, source }) =>
+      source === wanted && value !== null ? [{ name, value }] : [],
+    )
+  return {
+    settings: new Map(from('static-broker').map(({ name, value }) => [name, value])),
+    overrides: [
+      ...from('dynamic-default-broker').map((one) => ({ ...one, nodeId: null })),
+      ...from('dynamic-broker').map((one) => ({ ...one, nodeId })),
+    ],
+  }
 }

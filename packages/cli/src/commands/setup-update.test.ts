@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withProperty } from '@ottla/base/testing/with-property.ts'
+import { incrementalAlterConfigs } from '@ottla/client/admin'
 import { AuthenticationError } from '@ottla/client/errors'
 import { onTwoBrokers, SECOND } from '@ottla/client/testing/two-brokers.ts'
+import type { AskBroker } from '@ottla/setup'
 import { NAMES, siteWith } from '@ottla/setup/testing/fake-hosts.ts'
 import type { CommandContext } from '../context.ts'
 import { setupOn } from '../testing/setup-fixture.ts'
@@ -78,10 +80,21 @@ test(
     const how = { withSettings: true } as Parameters<ReturnType<typeof askBrokerWith>>[1]
     const ask = (openClient: CommandContext['openClient'], signal = new AbortController().signal) =>
       askBrokerWith({ openClient, signal } as CommandContext)(SECOND, how)
+    for (const [name, setting] of [
+      ['', 'log.retention.ms'],
+      ['2', 'log.retention.bytes'],
+    ] as const) {
+      const changes = [{ name: setting, value: '5', operation: 'set' }] as const
+      await incrementalAlterConfigs(client, [{ resource: { type: 'broker', name }, changes }])
+    }
     const answer = await ask(async () => withProperty(client, Symbol.asyncDispose, async () => {}))
     assert.ok(answer.type === 'answered')
     assert.deepEqual([answer.clusterId, answer.brokers.length], [client.metadata.clusterId, 2])
     assert.deepEqual([answer.settings.get('node.id'), answer.settings.has('audit.enable')], ['2', false])
+    assert.deepEqual(answer.overrides, [
+      { name: 'log.retention.ms', value: '5', nodeId: null },
+      { name: 'log.retention.bytes', value: '5', nodeId: 2 },
+    ])
     assert.deepEqual(await ask(() => Promise.reject(new AuthenticationError('no'))), { type: 'rejected', reason: 'no' })
     assert.deepEqual(await ask(() => Promise.reject(new Error('no'))), { type: 'unreachable', reason: 'no' })
     await assert.rejects(
@@ -90,3 +103,44 @@ test(
     )
   }),
 )
+
+test('an update names the dynamic settings that override its changes, or says that it could not ask', async () => {
+  const site = await siteWith(NAMES, { outside: NAMES.map((name) => [name, `${name}.public:443`] as const) })
+  const asked: string[] = []
+  const askBroker: AskBroker = async (address, { login, tls, withSettings }) => {
+    asked.push(address)
+    assert.deepEqual([login.password, withSettings], [site.users.get('admin'), true])
+    assert.deepEqual([tls.identity, tls.trusted], [null, site.operator.read('/prod/ca.pem')])
+    if (address.startsWith('kafka3')) return { type: 'unreachable', reason: 'down' }
+    const overrides = [
+      { name: 'log.retention.ms', value: '86400000', nodeId: null },
+      ...(address.startsWith('kafka1') ? [{ name: 'min.insync.replicas', value: '1', nodeId: 1 }] : []),
+    ]
+    return { type: 'answered', clusterId: 'ours', brokers: [], settings: new Map(), overrides }
+  }
+  const notesOf = async (options: string, ask = askBroker) =>
+    (await setupOn(site.operator, `update /prod ${options}`, { askBroker: ask })).text.match(/.*dynamic.*/g)
+  assert.deepEqual([await notesOf('--set num.partitions=2 --names kafka1=a'), asked], [null, []])
+  const retention = [
+    'The dynamic setting log.retention.ms=86400000 of all brokers overrides the files. To remove it, run after the restart: ottla broker alter --unset log.retention.ms',
+  ]
+  // The second command changes nothing, but its operator still expects the value to hold.
+  for (const options of [
+    '--set log.retention.hours=2160',
+    '--set log.retention.hours=2160',
+    '--unset log.retention.hours',
+  ])
+    assert.deepEqual(await notesOf(options), retention)
+  assert.deepEqual(
+    asked.slice(0, 3),
+    NAMES.map((name) => `${name}.public:443`),
+  )
+  assert.match(
+    `${await notesOf('--set min.insync.replicas=3')}`,
+    /^[^,]*=1 of broker 1 .*alter 1 --unset min.insync.replicas$/,
+  )
+  assert.deepEqual(await notesOf('--set log.retention.bytes=5'), null)
+  assert.deepEqual(await notesOf('--set log.retention.bytes=6', async () => ({ type: 'rejected', reason: 'no' })), [
+    'No broker answers, so a dynamic setting may override log.retention.bytes. See: ottla broker describe',
+  ])
+})

@@ -1,9 +1,10 @@
-/** Implements `ottla setup update`, which writes only to the operator's directory. */
+/** Implements `ottla setup update`, which writes only to the operator's directory, and only reads from brokers. */
 import { assert } from '@ottla/base'
 import * as setup from '@ottla/setup'
 import { parsePair } from '../arguments/arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { table } from '../output/output.ts'
+import { askBrokerWith } from './setup-brokers.ts'
 import { readSetupInput } from './setup-install.ts'
 import { passwordIn } from './user-settings.ts'
 
@@ -38,6 +39,9 @@ export async function update(context: CommandContext, path: string, options: Upd
   })
   const { cluster } = files[0]!
   const rows = setup.differencesOf(before, cluster)
+  const names = [...rows.map(([, name]) => name), ...describedBy(options).set.map(([name]) => name)]
+  const askBroker = context.askBroker ?? askBrokerWith(context)
+  for (const note of await setup.overrideNotes(files, { names, askBroker })) notes.push(`${note}\n`)
   const changes = rows.length === 0 ? 'No setting has changed.\n' : table(['HOST', 'WHAT', 'BEFORE', 'AFTER'], rows)
   const replacement = files.find(({ host }) => !before.hosts.some(({ name }) => name === host.name))?.host
   const next =

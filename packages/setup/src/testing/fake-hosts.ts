@@ -206,6 +206,7 @@ export class FakeSite {
       clusterId: 'ours',
       brokers,
       settings: withSettings ? new Map(peer.settings).set('broker.id', peer.settings.get('node.id')!) : new Map(),
+      overrides: [],
     }
   }
 
