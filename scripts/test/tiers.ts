@@ -344,6 +344,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['tests/chaos/upgrade/after-crash', 'tests/chaos/upgrade/metadata-level'], cores: 0.7 },
     { files: ['tests/chaos/upgrade/rolling-restart', 'tests/compat/commands/kafka-rolling-restart'] },
     { files: ['tests/chaos/upgrade/hosts', 'tests/chaos/upgrade/powers', 'tests/chaos/upgrade/rollback'] },
+    { files: ['tests/chaos/upgrade/defaults'] },
     { files: ['packages/bench/src/drill/drill'], cores: 2 },
     { files: ['tests/compat/releases/released-programs', 'tests/chaos/upgrade/streams-state'] },
     { files: ['tests/compat/releases/released-queues'], cores: 0.4 },

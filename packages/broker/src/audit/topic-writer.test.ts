@@ -15,7 +15,7 @@ function writerOf(existing: Record<string, string> | null, errors: ErrorName[] =
   const image = () => {
     const topics = configs === null ? [] : [{ id: 'id', name: '__audit_log', configs, partitions: [{ leader: 2 }] }]
     const by = (field: 'id' | 'name') => new Map(topics.map((topic) => [topic[field], topic]))
-    return { topicsByName: by('name'), topicsById: by('id') } as unknown as MetadataImage
+    return { topicsByName: by('name'), topicsById: by('id'), supports: new Map() } as unknown as MetadataImage
   }
   const outcomes = () => [errors.length > 0 ? new ProtocolError(errors.shift()!) : null] as never
   const writer = new TopicWriter({
