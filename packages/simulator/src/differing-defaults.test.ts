@@ -145,25 +145,31 @@ async function unpublish({ cluster }: SafeguardRun, id: number): Promise<void> {
   await cluster.time.until(cluster.store.commit({ ifRevision: [], puts, deletes: [] }))
 }
 
-test('a running broker of 2.0.0 is asked for its defaults before anything is deleted, and they outlast its stop', async () => {
-  await using run = await clusterWith(SHORT, SHORT, UNLIMITED)
-  await run.createTopic([1, 2])
+/** Broker 1 is upgraded to a short retention, and has the only replica. It has never seen the defaults of the others. */
+async function upgradeBeside(run: SafeguardRun): Promise<void> {
+  await run.createTopic([1])
+  await run.cluster.stopBroker(1)
+  for (const id of [2, 3]) await unpublish(run, id)
+  run.cluster.override(1, { settings: { 'log.retention.ms': '1' } })
+  await run.cluster.startBroker(1)
   await run.send()
-  assert.deepEqual(await keeping(run, [1, 2]), [true, true])
-  const published = run.cluster.image.supports.get(3)!.defaults
-  await unpublish(run, 3)
-  assert.deepEqual(await keeping(run, [1, 2]), [true, true])
+}
+
+test('a running broker of 2.0.0 is asked for its defaults, which outlast its stop and its next registration', async () => {
+  await using run = await clusterWith(UNLIMITED, SHORT, UNLIMITED)
+  await upgradeBeside(run)
+  assert.deepEqual(await keeping(run, [1]), [true])
   await run.cluster.stopBroker(3)
-  assert.deepEqual([await keeping(run, [1, 2]), run.cluster.image.supports.get(3)!.defaults], [[true, true], published])
+  assert.equal(run.cluster.image.supports.get(3)!.defaults!.get('log.retention.ms'), '-1')
+  await unpublish(run, 3)
+  assert.deepEqual(await keeping(run, [1]), [true])
 })
 
 test('retention continues beside brokers of 2.0.0 that agree, or that were stopped before the upgrade', async () => {
   await using run = await clusterWith(SHORT, SHORT, UNLIMITED)
   await run.cluster.stopBroker(3)
-  for (const id of [2, 3]) await unpublish(run, id)
-  await run.createTopic([1, 2])
-  await run.send()
-  assert.deepEqual([await keeping(run, [1, 2]), run.hasLogged('retention.paused')], [[false, false], false])
+  await upgradeBeside(run)
+  assert.deepEqual([await keeping(run, [1]), run.hasLogged('retention.paused')], [[false], false])
 })
 
 test('on a nearly full disk that reaches the store, retention and DeleteRecords work while another broker is down', async () => {

@@ -26,6 +26,18 @@ export async function publishMissingDefaults(options: UnpublishedDefaultsOptions
   return unpublishedIn(options.image()).length === 0
 }
 
+type Supports = MetadataImage['supports']
+
+/** Each registration of such a broker removes its defaults. Its earlier ones count until it can be asked again. */
+export function withEarlierDefaults(supports: Supports, earlier: Supports): Supports {
+  return new Map(
+    Array.from(supports, ([id, one]) => {
+      const defaults = one.defaults ?? earlier.get(id)?.defaults
+      return [id, { ...one, ...(defaults && { defaults }) }]
+    }),
+  )
+}
+
 function unpublishedIn({ sessions, supports }: MetadataImage): number[] {
   return [...sessions.keys()].filter((id) => supports.has(id) && supports.get(id)!.defaults === undefined)
 }

@@ -13,6 +13,7 @@ import {
   type MetadataImage,
   type SupportedFeature,
 } from '@ottla/metadata'
+import { withEarlierDefaults } from '../legacy/unpublished-defaults.ts'
 import { DefaultDifferences } from './default-differences.ts'
 import { SecurityDifferences } from './security-differences.ts'
 
@@ -45,6 +46,8 @@ export class CurrentImage {
   #saferDefaults = '[]'
   /** The revision of the image that has last changed `#config`. */
   #configRevision = 0
+  /** Has the last known defaults of each broker. */
+  #supports = emptyImage.supports
   readonly #defaultDifferences: DefaultDifferences
   #receivers: readonly ImageReceiver[] = []
 
@@ -100,7 +103,8 @@ export class CurrentImage {
   #configure(image: MetadataImage): void {
     const overrides = dynamicOverrides(image, this.#written.nodeId)
     const own = this.#written.withDynamic(overrides)
-    const differences = differingDefaults(own, image)
+    this.#supports = withEarlierDefaults(image.supports, this.#supports)
+    const differences = differingDefaults(own, { ...image, supports: this.#supports })
     this.#defaultDifferences.publish(differences, image)
     const saferDefaults = JSON.stringify(differences.map(({ name, safer }) => defaultText(safer, name)))
     const hasSameOverrides =
