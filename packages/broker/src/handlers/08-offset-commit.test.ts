@@ -6,7 +6,7 @@ import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { CommitCall } from '../coordinator/group/offset-requests.ts'
 import { imageWith, topicIdOf } from '../coordinator/group/testing/transcript.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { GroupFixture, groupsIn, NO_COORDINATOR } from '../testing/group-fixture.ts'
+import { GroupFixture, groupsIn, groupsIn, NO_COORDINATOR } from '../testing/group-fixture.ts'
 import { offsetCommit } from './08-offset-commit.ts'
 
 const partition = (partitionIndex: number, committedMetadata: string | null = null) => ({
@@ -70,6 +70,21 @@ test('offsets for unauthorized topics and unknown topic ids are not passed to th
   assert.equal(await rejected({ denied: [['read', 'topic', 't']] }), 'TOPIC_AUTHORIZATION_FAILED')
   assert.equal(await rejected({ denied: [['read', 'topic', 'u']], topic: { name: 'u' } }), 'TOPIC_AUTHORIZATION_FAILED')
   assert.equal(await rejected({ version: 10, topic: { topicId: 'AAAAAAAAAAAAAAAAAAAABQ' } }), 'UNKNOWN_TOPIC_ID')
+})
+
+test('a subscription is declared only if the offsets beside it are all permitted', async () => {
+  const seen: string[][] = []
+  const commitOffsets = ({ request }: { request: { declared: string[] } }) => {
+    seen.push(request.declared)
+    return { topics: [] }
+  }
+  const handler = offsetCommit({ groups: groupsIn({ commitOffsets }), image: () => imageWith({ t: 1, u: 1 }) })
+  for (const names of [[], ['t'], ['t', 'u'], ['u']]) {
+    const topics = names.map((name) => ({ name, partitions: [partition(0)] }))
+    const request = { groupId: 'g', memberId: '', generationIdOrMemberEpoch: -1, topics, declared: ['/./'] }
+    await call(handler, { version: 9, request, denied: [['read', 'topic', 'u']] })
+  }
+  assert.deepEqual(seen, [['/./'], ['/./'], []])
 })
 
 test('a request for an unauthorized group does not reach the coordinator', async () => {

@@ -93,6 +93,22 @@ test('unauthorized topics are omitted when all offsets are requested, and denied
   assert.equal(a!.name, 'a')
 })
 
+test('the subscriptions of a group omit the topics that the client may not describe', async () => {
+  const subscriptions = ['a', 'b', '/b/'].map((name) => ({ name, oldPartitionCount: 1, isDeclared: true }))
+  const fetchOffsets = ({ groupId, storedOnly }: { groupId: string; storedOnly: boolean }) => {
+    return { groupId, topics: [], errorCode: 0, ...(storedOnly && { subscriptions }) }
+  }
+  const handler = offsetFetch({ groups: groupsIn({ fetchOffsets }), image: () => imageWith({ a: 1 }) } as never)
+  const denied = ['b', '/b/'].map((name) => ['describe', 'topic', name] as const)
+  for (const topics of [null, []]) {
+    const names = async (storedOnly: boolean) => {
+      const request = { groups: [{ groupId: 'g', topics }], storedOnly }
+      return (await call(handler, { version: 9, request, denied })).groups[0]!.subscriptions?.map(({ name }) => name)
+    }
+    assert.deepEqual([await names(true), await names(false)], [['a', '/b/'], undefined])
+  }
+})
+
 test('unknown topic ids are rejected, and deleted topics are omitted when all offsets are requested', async () => {
   const topics = ['b', 'a'].map((name) => ({ topicId: topicIdOf(name), partitionIndexes: [0] }))
   const named = await fetch(10, { groups: [{ groupId: 'g', topics }] })

@@ -264,10 +264,10 @@ test('metadata stays expired if its refresh fails, so a send after an outage use
 })
 
 test('a burst that waits for expired metadata may fill the buffer before it counts against waitingSendsMax', async () => {
-  const { time, producer, logs } = await fixture({ waitingSendsMax: 2, bufferBytesMax: 10_000 })
+  const { time, producer, logs } = await fixture({ waitingSendsMax: 2, bufferBytesMax: 1000 })
   await settled(time, producer.send('t', { value: 'first' }))
   await time.run(301_000)
-  const sends = Array.from({ length: 14 }, () => producer.send('t', { value: 'x'.repeat(1000) }))
+  const sends = Array.from({ length: 14 }, () => producer.send('t', { value: 'x'.repeat(61) }))
   const outcomes = await settled(time, Promise.allSettled(sends), 1000)
   const names = outcomes.map((one) => (one.status === 'fulfilled' ? 'stored' : one.reason.name))
   assert.deepEqual(names, [...Array(12).fill('stored'), 'OverloadError', 'OverloadError'])

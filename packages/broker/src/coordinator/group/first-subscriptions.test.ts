@@ -2,10 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DAY_MS } from '@ottla/base/time'
 import { STEP_RECORDS_MAX } from '../runtime/step-records.ts'
+import { bytesOfOffset, dayOf } from './dormant-offsets.ts'
 import { PATTERN_LENGTH_MAX, SUBSCRIPTIONS_MAX } from './first-subscriptions.ts'
 import { decodeGroupRecord, groupTombstone } from './group-records.ts'
 import { CHECK_INTERVAL_MS, WEEK_MS } from './testing/group-machine-fixture.ts'
 import { SubscriptionFixture } from './testing/subscription-fixture.ts'
+import { imageWith, START_MS, testCaller } from './testing/transcript.ts'
 
 for (const protocol of ['classic', 'consumer'] as const) {
   /** The group "g" has committed in `t`, and waits for `later`. The topic `old` is not in its subscription. */
@@ -62,9 +64,10 @@ for (const protocol of ['classic', 'consumer'] as const) {
       ['later', 1],
       ['u', 0],
       ['u', 1],
-    ] as const)
+    ] as const) {
       fixture.setTopic(topic, count)
-    assert.equal(fixture.offsets(), '')
+      assert.equal(fixture.offsets(), '')
+    }
     fixture.transcript.advance(CHECK_INTERVAL_MS)
     assert.deepEqual([fixture.list(), fixture.storedCount], [[], 0])
   })
@@ -249,4 +252,54 @@ test('a pattern above the length limit is not stored', () => {
   const fixture = new SubscriptionFixture()
   fixture.declare([PATTERN_LENGTH_MAX, PATTERN_LENGTH_MAX + 1].map((length) => '/'.padEnd(length, 'a')))
   assert.equal(fixture.storedCount, 1)
+})
+
+test('a group outlives the deletion of more topics than one batch holds, and of the same topic again', () => {
+  const names = Array.from({ length: STEP_RECORDS_MAX + 1 }, (_, i) => `t${i}`)
+  const fixture = new SubscriptionFixture()
+  fixture.change(imageWith(Object.fromEntries(names.map((name) => [name, 1])), 2))
+  fixture.visit(names, { commits: Object.fromEntries(names.map((name) => [name, 5])) })
+  fixture.change(imageWith({}, 3))
+  assert.equal(fixture.machine.offsetCount, 0)
+  fixture.transcript.advance(WEEK_MS - DAY_MS)
+  fixture.setTopic('t7', 1)
+  assert.equal(fixture.visit([], { commits: { t7: 3 } }), 't70=0')
+  fixture.setTopic('t7', 0)
+  fixture.transcript.advance(WEEK_MS - DAY_MS)
+  fixture.setTopic('t7', 1)
+  assert.equal(fixture.offsets(), 't70=0')
+})
+
+test('a commit that is rejected in part declares nothing', () => {
+  const fixture = new SubscriptionFixture({ t: 2 })
+  const partitions = ['', 'x'.repeat(5000)].map((committedMetadata, partitionIndex) => {
+    return { partitionIndex, committedOffset: 1, committedLeaderEpoch: -1, committedMetadata }
+  })
+  const topics = [{ name: 't', topicId: fixture.image.topicsByName.get('t')!.id, partitions }]
+  const identity = { groupId: 'g', memberId: '', generationIdOrMemberEpoch: -1, groupInstanceId: null }
+  const request = { ...identity, retentionTimeMs: -1, topics, declared: ['/t/'] }
+  fixture.transcript.submit((machine, ticket, nowMs) =>
+    machine.commitOffsets({ request, caller: testCaller(), ticket }, nowMs),
+  )
+  assert.deepEqual([fixture.offsets(), fixture.subscriptions()], ['t0=1', ''])
+})
+
+test('groups that wait for a topic become dormant, count towards the budget, and are evicted like offsets', () => {
+  const fixture = new SubscriptionFixture({ t: 2 })
+  const evicted: string[] = []
+  let firstKeptDay = Number.NEGATIVE_INFINITY
+  fixture.options = { dormancy: { firstKeptDay: () => firstKeptDay, evicted: (groupId) => evicted.push(groupId) } }
+  fixture.restart()
+  fixture.declare(['later', '/a/'])
+  fixture.declare(['t', 'later', '/a/'], 'h')
+  fixture.commit({ group: 'h' })
+  assert.deepEqual(fixture.list({ states: ['Dormant'] }), [])
+  fixture.transcript.advance(WEEK_MS + CHECK_INTERVAL_MS)
+  assert.equal(fixture.list({ states: ['Dormant'] }).length, 2)
+  const bytes =
+    2 * bytesOfOffset('', { id: 'g', offsets: 2 }) + 2 * bytesOfOffset('', { id: 'h', offsets: 2 }) + 5 * 400
+  assert.deepEqual([...fixture.machine.dormantBytes], [[dayOf(START_MS), bytes]])
+  firstKeptDay = dayOf(START_MS) + 1
+  fixture.transcript.advance(CHECK_INTERVAL_MS)
+  assert.deepEqual([evicted.sort(), fixture.list(), fixture.storedCount], [['g', 'h'], [], 0])
 })

@@ -130,15 +130,15 @@ export class FirstSubscriptions {
   *topicsDeleted(group: Group): Generator<CoordinatorRecord> {
     const { groupId } = group
     for (const [name, timestamp] of hasSubscribed(group) ? this.#offsets.lastCommitsInDeletedTopics(groupId) : []) {
-      const {
-        hadOffsets = false,
-        isDeclared = false,
-        topicId,
-        timestamp: sinceMs = -1,
-      } = this.of(groupId).get(name) ?? {}
+      const first = this.of(groupId).get(name)
       // The removal of many offsets takes several steps.
-      if (hadOffsets && topicId === ZERO_UUID && sinceMs >= timestamp) continue
-      yield recordOf(groupId, name, { ...NO_TOPIC, hadOffsets: true, isDeclared, timestamp })
+      if (first?.hadOffsets && first.timestamp >= timestamp) continue
+      yield recordOf(groupId, name, {
+        ...NO_TOPIC,
+        hadOffsets: true,
+        isDeclared: first?.isDeclared ?? false,
+        timestamp,
+      })
     }
   }
 

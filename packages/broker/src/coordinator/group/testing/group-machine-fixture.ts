@@ -6,7 +6,7 @@ import { type ErrorName, errorName, ZERO_UUID } from '@ottla/protocol'
 import type { JoinReply, SyncReply } from '../classic/classic-replies.ts'
 import type { ConsumerHeartbeatReply, HeartbeatRequest } from '../consumer/consumer-heartbeat.ts'
 import type { DeletedGroup } from '../group-admin.ts'
-import type { GroupMachine } from '../group-machine.ts'
+import type { GroupMachine, GroupMachineOptions } from '../group-machine.ts'
 import type { GroupRecord } from '../group-records.ts'
 import type { DeleteReply } from '../offset-requests.ts'
 import type { CommitReply } from '../offsets-of-groups.ts'
@@ -33,8 +33,10 @@ export interface CommitText {
 
 export class GroupMachineFixture {
   readonly environment = new TestEnvironment()
+  /** Takes effect at the next `restart`. */
+  options: Partial<GroupMachineOptions> = {}
   readonly transcript = new Transcript(() =>
-    newGroupMachine(this.environment, { expiryCheckIntervalMs: () => CHECK_INTERVAL_MS }),
+    newGroupMachine(this.environment, { expiryCheckIntervalMs: () => CHECK_INTERVAL_MS, ...this.options }),
   )
 
   constructor(image: MetadataImage = imageWith({ t: 4, u: 4 })) {
