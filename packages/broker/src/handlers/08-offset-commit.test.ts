@@ -6,7 +6,7 @@ import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { CommitCall } from '../coordinator/group/offset-requests.ts'
 import { imageWith, topicIdOf } from '../coordinator/group/testing/transcript.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { GroupFixture, groupsIn, groupsIn, NO_COORDINATOR } from '../testing/group-fixture.ts'
+import { GroupFixture, groupsIn, NO_COORDINATOR } from '../testing/group-fixture.ts'
 import { offsetCommit } from './08-offset-commit.ts'
 
 const partition = (partitionIndex: number, committedMetadata: string | null = null) => ({
