@@ -5,6 +5,8 @@ import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { deletionMsOf, deletionTime } from '@ottla/base/time'
+import { decode, encode } from '@ottla/protocol'
+import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
 import { DeletionClock } from './deletion-clock.ts'
 
 const MINUTE = 60_000
@@ -400,14 +402,17 @@ for (const [name, clock, periods, days] of FILES) {
 
 test('the time before a first start counts in a cluster without topics, but no downtime does', () => {
   const { open, store } = fixture()
-  const age = () => {
+  const periods = () => {
     const clock = open()
     clock.foundEmptyCluster()
-    return ageOf(clock, START_MS - 10 * DAY)
+    return clock.evidence().witnessed
   }
-  assert.equal(age(), 10 * DAY)
+  assert.deepEqual(periods(), [{ fromMs: 0, toMs: START_MS }])
   store('/one', stored(2 * DAY))
-  assert.equal(age(), 8 * DAY)
+  assert.deepEqual(periods(), [
+    { fromMs: 0, toMs: START_MS - 2 * DAY },
+    { fromMs: START_MS, toMs: START_MS },
+  ])
 })
 
 test('runs of half a minute add up, because a stop stores the time', async () => {
@@ -457,4 +462,18 @@ test("an operator's word counts a downtime, also for the next run, unless anothe
       [days, days],
     )
   }
+})
+
+test('a bug in a write of the times is not hidden', async () => {
+  const { time, syncs, started } = fixture()
+  const clock = await started()
+  await time.run(MINUTE / 2)
+  syncs.replaceFile = () => assert.fail('a bug')
+  await assert.rejects(clock[Symbol.asyncDispose](), /a bug/)
+})
+
+test('DescribeClock carries a whole report', () => {
+  const report = fixture().open().report()
+  const codec = DescribeClock.response.at(0)
+  assert.partialDeepStrictEqual(decode(codec, encode(codec, { errorCode: 0, ...report })), report)
 })
