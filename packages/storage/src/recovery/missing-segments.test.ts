@@ -218,6 +218,12 @@ test("a follower remembers its leader's gaps across a crash", async () => {
     await one.finished(one.log.whenSynced())
   }
   assert.equal(await one.state(), 'from 0: 26, without 0-2 3-6')
+  const others = fileNamesIn(one.disk, DIRECTORY).filter((name) => !/^(\d{20}\.|leader-epoch)/.test(name))
+  assert.deepEqual(others, ['.ottla_segment_5_6', '.ottla_start_0'])
+  const lease = await one.finished(
+    Promise.resolve(one.log.read({ offset: 0, maxOffset: 2, maxBytes: 999, minOneBatch: true })),
+  )
+  assert.equal(lease.kind, 'end')
   one.disk.killProcess()
   one.log = await one.finished(one.open())
   assert.equal(await one.state(), 'from 0: 26, without 0-2 3-6')

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk'
 import { batchBaseOffset } from '@ottla/protocol/records'
 import { fileName } from '@ottla/storage'
 import { idOf, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
+import { ownReplicaLog } from '../own-replica-log.ts'
 import type { Reader } from '../partition-reads.ts'
 import type { PeerLog } from '../storage/gap-rules.ts'
 
@@ -153,4 +155,40 @@ test('a replica with a gap stays offline while it is a candidate, and is then fe
   one.publish([{ ...SOLE, ...REPLICAS, isr: [2], leader: 2, leaderEpoch: 2 }])
   await one.time.run(10_000)
   assert.deepEqual([one.find('T').logEndOffset, one.find('T').log.missing], [1, []])
+})
+
+test('neither a follower nor a mirror appends a batch after a gap', async () => {
+  for (const isMirror of [false, true]) {
+    const one = await Fixture.without([2, 3], isMirror ? {} : { ...REPLICAS, leader: 2 })
+    const partition = one.find('T')
+    partition.configure({ ...partition.rules, isMirror }, partition.log.settings)
+    await one.time.run(5000)
+    assert.deepEqual([one.reports.length, partition.logEndOffset], [1, 4])
+  }
+})
+
+test("the controller learns how many offsets its own broker's replica lacks", async () => {
+  for (const away of [[], [0, 2]]) {
+    const { partitions } = await Fixture.without(away)
+    const query = { topicId: idOf('T'), topic: 't', index: 0, leaderEpoch: 1, brokerIds: [1], brokerEpochs: [1] }
+    const whole = { startOffset: 0, endOffset: 4, lastEpoch: 0 }
+    assert.deepEqual(ownReplicaLog(partitions, query), away.length === 0 ? whole : { ...whole, missingCount: 2 })
+  }
+})
+
+test('the sealed segments are checked again only when the directory has changed, and a disk error is no loss', async (t) => {
+  const one = await Fixture.without([])
+  await one.time.run(1100)
+  const exists = one.disk.exists.bind(one.disk)
+  let checks = 0
+  t.mock.method(one.disk, 'exists', (path: string) => {
+    if (path !== pathOf(0)) return exists(path)
+    checks++
+    throw new DiskError('Cannot stat', 'EIO')
+  })
+  await one.time.run(3000)
+  assert.equal(checks, 0)
+  one.disk.open('/data/t-0/note', { create: true }).close()
+  await one.time.run(2000)
+  assert.deepEqual([checks, one.find('T').isOffline], [2, false])
 })
