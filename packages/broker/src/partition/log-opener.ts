@@ -471,7 +471,11 @@ export class LogOpener implements AsyncDisposable {
         isDirectoryDurable: isAsFound,
         ...offsets,
         lostSegment,
-        recorded: { startOffset, atShutdown: partitionDirectories.outdatedSummary(partitionName) },
+        recorded: {
+          startOffset,
+          mayBeImported: image.replicas.length === 1 && failed === undefined,
+          atShutdown: partitionDirectories.outdatedSummary(partitionName),
+        },
         onLosses: (losses) => this.#decideOn(losses, replica),
         isReplicated: hasOtherCandidates(this.#local(replica)),
         compactedOffset,

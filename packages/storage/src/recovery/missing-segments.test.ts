@@ -66,6 +66,8 @@ const ROWS: [name: string, files: string, known: Partial<FoundLog>, lost: string
   ['a marker accepts a gap', '0-2 4-6 0_4', {}, ''],
   ["Kafka's compaction leaves gaps", '0-2 4-6', { compactedOffset: 4 }, ''],
   ['but only in the compacted records', '0-2 4-6', { compactedOffset: 3 }, '2-4'],
+  ['and only in a log that may be imported', '0-2 4-6', { compactedOffset: 4, recorded: { mayBeImported: false } }, '2-4'],
+  ['the summary shows a loss in any log', '0-2 4-6', { ...stopped(6, 0, 2, 4), compactedOffset: 4 }, '2-4'],
   ["Ottla's does not", '0-2 0.checksums 4-6', { compactedOffset: 4 }, '2-4'],
   ['an index shows a loss in any log', '0-2 2.index 4-6', { compactedOffset: 4 }, '2-4'],
   ['so does a marker', '0-2 3_4 4-6', { compactedOffset: 4 }, '2-4'],

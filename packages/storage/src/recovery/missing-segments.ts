@@ -36,6 +36,8 @@ export interface Losses {
 export interface RecordedLog {
   /** The log must have all records from here on, unless its start marker is higher. Default: only the marker counts. */
   readonly startOffset?: number | undefined
+  /** Whether the files may have just been copied from Kafka, whose compaction leaves gaps. Default: true. */
+  readonly mayBeImported?: boolean
   /** The log as a clean shutdown has left it. */
   readonly atShutdown?:
     | { readonly logEndOffset: number; readonly segments: readonly { readonly baseOffset: number }[] }
@@ -109,7 +111,8 @@ async function gapsBetween(log: FoundLog, { segments, markers }: Layout): Promis
     if (from >= to || !isDurable || marked.some((offset) => offset > baseOffset && offset < from)) continue
     // An empty first segment is that of the new log into whose directory the others were imported.
     if (from === segments[0] && cleanShutdown && marked.length === 0) continue
-    const isKafkas = to <= log.compactedOffset && !disk.exists(`${directory}/${fileName(baseOffset, CHECKSUMS_SUFFIX)}`)
+    const mayHaveGap = log.recorded?.mayBeImported !== false && to <= log.compactedOffset
+    const isKafkas = mayHaveGap && !disk.exists(`${directory}/${fileName(baseOffset, CHECKSUMS_SUFFIX)}`)
     const hasTrace = tracesOf(log, markers).some((offset) => offset >= from && offset > baseOffset && offset < to)
     if (hasTrace || (isWhole && !isKafkas)) gaps.push({ from, to })
   }
@@ -117,20 +120,20 @@ async function gapsBetween(log: FoundLog, { segments, markers }: Layout): Promis
 }
 
 /** The offsets at which any file shows that a segment has begun. */
-function tracesOf({ names }: FoundLog, markers: readonly OffsetRange[]): number[] {
-  return [
-    ...TRACES.flatMap((suffix) => segmentOffsetsIn(names, suffix)),
-    ...markers.flatMap(({ from, to }) => [from, to]),
-  ]
+function tracesOf(log: FoundLog, markers: readonly OffsetRange[]): number[] {
+  return [...TRACES.flatMap((suffix) => segmentOffsetsIn(log.names, suffix)), ...recordedSegments(log, markers)]
+}
+
+/** The base offsets of segments that were durable. */
+function recordedSegments({ recorded }: FoundLog, markers: readonly OffsetRange[]): number[] {
+  const atShutdown = recorded?.atShutdown?.segments.map(({ baseOffset }) => baseOffset) ?? []
+  return [...markers.flatMap(({ from, to }) => [from, to]), ...atShutdown]
 }
 
 async function lostEndOf(log: FoundLog, { segments, markers }: Layout): Promise<OffsetRange | null> {
   const { cleanShutdown, recoveryPoint, recorded: { atShutdown } = {} } = log
   const last = segments.at(-1)!
-  const known = [
-    ...markers.flatMap(({ from, to }) => [from, to]),
-    ...(atShutdown?.segments ?? []).map((one) => one.baseOffset),
-  ]
+  const known = recordedSegments(log, markers)
   if (known.every((offset) => offset <= last)) return null
   const { endOffset: from } = await endOf(log, { from: last, to: Infinity })
   // An earlier release truncates a log without changing its markers.
