@@ -15,6 +15,7 @@ import {
   fileNamesIn,
   LOG_SUFFIX,
   offsetInName,
+  segmentOffsetsIn,
 } from './files/file-names.ts'
 import { incarnationPath, incarnationsIn } from './files/incarnation-file.ts'
 import { LeaderEpochs } from './files/leader-epochs.ts'
@@ -30,7 +31,7 @@ import { finishInterruptedOperations, removeOrphans } from './recovery/interrupt
 import type { LogSummary } from './recovery/log-summary.ts'
 import { findLosses, type Losses, type RecordedLog } from './recovery/missing-segments.ts'
 import { recoverLog } from './recovery/recovery.ts'
-import type { CheckpointRule } from './recovery/recovery-checkpoint.ts'
+import { type CheckpointRule, readRecoveryCheckpoint } from './recovery/recovery-checkpoint.ts'
 import type { BatchDecoder } from './segment/batch-decoder.ts'
 import { LogFiles } from './segment/log-files.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
@@ -227,7 +228,7 @@ async function recover(
   const { disk, directory, clock, settings } = options
   using _ = options.syncs.allowSharing(directory)
   const namesLeft = fileNamesIn(disk, directory)
-  const { names, missing, lostSegment } = await accountForSegments(options, namesLeft)
+  const { names, missing, lostSegment } = await accountForSegments(options, { logFiles, namesLeft })
   if (!options.cleanShutdown && !options.isDirectoryDurable) await syncParent(options)
   const producers = new ProducerStates(settings.producerIdExpirationMs)
   const leaderEpochs = LeaderEpochs.load(options, directory)
@@ -262,12 +263,18 @@ async function recover(
 }
 
 /** Finishes what a crash has interrupted, and lets the owner decide on the segments that are still missing then. */
-async function accountForSegments(options: LogOptions, namesLeft: readonly string[]) {
+async function accountForSegments(
+  options: LogOptions,
+  { logFiles, namesLeft }: { logFiles: LogFiles; namesLeft: readonly string[] },
+) {
   const { disk, directory, compactedOffset = 0, expected } = options
   let names = await finishInterruptedOperations(options, namesLeft)
+  // Recovery trusts the segments below each of these offsets, so it would not truncate the log at a gap there.
+  const checkpointed = (segmentOffsetsIn(names).length > 1 && readRecoveryCheckpoint(logFiles)?.baseOffset) || 0
   const losses = await findLosses({
     ...options,
     names,
+    recoveryPoint: Math.max(options.recoveryPoint, compactedOffset, checkpointed),
     hasDeleted: expected?.hasGaps !== true && namesLeft.some((name) => name.endsWith(DELETED_SUFFIX)),
     compactedOffset: expected?.hasGaps === false ? compactedOffset : Infinity,
   })

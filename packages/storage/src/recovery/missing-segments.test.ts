@@ -3,10 +3,12 @@ import { test } from 'node:test'
 import { fileName, fileNamesIn } from '../files/file-names.ts'
 import type { Log } from '../log.ts'
 import type { LogOptions } from '../log-opening.ts'
+import { LogFiles } from '../segment/log-files.ts'
 import { DIRECTORY, LogFixture, readBatches } from '../testing/log-fixture.ts'
 import { ProcessDisk } from '../testing/process-disk.ts'
 import { batchesAt, SegmentFiles } from '../testing/segment-files.ts'
 import { type FoundLog, findLosses } from './missing-segments.ts'
+import { writeRecoveryCheckpoint } from './recovery-checkpoint.ts'
 
 /** `10-12` is a segment with those offsets, `10_12` a marker, and `s10` the start marker. Other names are empty files. */
 function filesOf(text: string): Record<string, Buffer> {
@@ -244,6 +246,20 @@ test('the gaps of a mirrored or restored log are no losses, even without its mar
     if (name.startsWith('.ottla_')) one.disk.remove(`${DIRECTORY}/${name}`)
   await one.without([], { recorded: { startOffset: 0 } })
   assert.equal(await one.state(), 'from 0: 359, without ')
+})
+
+test('after a crash, a gap without markers is a loss below the cleaner offset or the recovery checkpoint', async () => {
+  for (const hasCheckpoint of [false, true]) {
+    const one = await GappedLog.make()
+    await one.finished(one.log[Symbol.asyncDispose]())
+    for (const name of fileNamesIn(one.disk, DIRECTORY))
+      if (name.startsWith('.ottla_')) one.disk.remove(`${DIRECTORY}/${name}`)
+    const indexes = one.log.summary!.activeIndexes
+    const checkpoint = { baseOffset: 8, offset: 9, position: 1, leaderEpoch: 0, hasProducers: false, indexes }
+    if (hasCheckpoint) writeRecoveryCheckpoint(new LogFiles(one.options), checkpoint)
+    await one.without([4], { cleanShutdown: false, recoveryPoint: 1, compactedOffset: hasCheckpoint ? 0 : 8 })
+    assert.equal(await one.state(), 'from 0: 01236789, without 4-6')
+  }
 })
 
 test('a log whose segment was removed while it was open leaves no summary', async () => {
