@@ -280,6 +280,26 @@ test('a topic authorization failure is reported once, and is fatal only for a qu
   await settled(fixture.time, Promise.all([handled, fixture.consumer.leave(), worker.leave()]), 6_000)
 })
 
+test('a partition that a corrupt batch blocks is named in one warning, and the consumer keeps fetching', async (t) => {
+  const { mock } = t.mock.method(process, 'emitWarning', () => {})
+  await using fixture = await openFixture()
+  const corrupt = { errorCode: errorCode('CORRUPT_MESSAGE'), acknowledgeErrorCode: 0 }
+  const row = { ...corrupt, partitionIndex: 0, currentLeader: NO_LEADER, records: Buffer.alloc(0), acquiredRecords: [] }
+  let fetches = 0
+  fixture.broker.on(ShareFetch, async ({ maxWaitMs }) => {
+    fetches++
+    await fixture.time.sleep(maxWaitMs)
+    const responses = [{ topicId: TOPIC_ID, partitions: [row] }]
+    return { errorCode: 0, acquisitionLockTimeoutMs: LOCK_MS, nodeEndpoints: [], responses }
+  })
+  const handled = fixture.consumer.forEach(() => {})
+  await fixture.time.run(5_000)
+  assert.ok(fetches > 2, `${fetches} fetches`)
+  assert.equal(mock.callCount(), 1)
+  assert.match(`${mock.calls[0]!.arguments}`, /"t-0" is blocked by a corrupt batch.*OTTLA_RETRYING/)
+  await settled(fixture.time, Promise.all([handled, fixture.consumer.leave()]), 6_000)
+})
+
 test('releases the record regardless of the value that the handler throws', async () => {
   await using fixture = await openFixture()
   const handler = (): never => {

@@ -462,6 +462,7 @@ export class ShareConsumer {
       },
       onMoved: () => this.#refresh(),
       onDenied: (topic) => this.#reportDenied(topic),
+      onCorrupt: ({ topic, partition }) => this.#warnOfCorruption(`${topic}-${partition}`),
       onFailed: (records, error) => this.#reportFailed(records, error),
       onRepeated: (held) => this.#warnOfRepeat(held),
     })
@@ -489,6 +490,11 @@ export class ShareConsumer {
     const advice = 'To skip such records, call reject(), or give the group a dead-letter topic'
     const text = `offset ${offset} of "${topic}-${partition}" has reached the delivery limit, and is retried until it is accepted`
     this.#warn('OTTLA_RETRYING', `${text}. ${advice}`)
+  }
+
+  #warnOfCorruption(partition: string): void {
+    const advice = 'Run "ottla top", which names the batch'
+    this.#warn('OTTLA_RETRYING', `"${partition}" is blocked by a corrupt batch (CORRUPT_MESSAGE). ${advice}`)
   }
 
   #warn(code: string, text: string): void {

@@ -140,6 +140,7 @@ test('each decision is stored or reported as failed, a flush says which, and a h
       wantedCount: () => (handled.size < 12 ? 9 : 0),
       onMoved: () => {},
       onDenied: () => {},
+      onCorrupt: () => {},
       onRecords: (deliveries) => {
         for (const { held } of deliveries) handled.add(held)
       },

@@ -61,6 +61,8 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
    * only the Describe permission.
    */
   readonly onDenied: (topic: string) => void
+  /** Called for each fetch that the broker rejects because the next batch of the partition is corrupt. */
+  readonly onCorrupt: (topicPartition: SharedPartition) => void
 }
 
 const BYTES_MAX = 16 * 1024 * 1024
@@ -411,6 +413,7 @@ export class ShareSession {
         const error = errorName(row.errorCode)
         if (error !== 'NONE') errors++
         if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(topicPartition.topic)
+        if (error === 'CORRUPT_MESSAGE') this.#options.onCorrupt(topicPartition)
         for (const { offset, deliveryCount, record } of acquiredOffsets(topicPartition, row)) {
           const held = new HeldRecord({ topicPartition, key, offset, deliveryCount, lock })
           held.isRepeatedLast = response.repeatsLastDelivery && deliveryCount >= response.deliveryCountLimit
