@@ -73,7 +73,7 @@ test('a batch that changes after the first piece of its range is not sent', asyn
   flip(startOf(2) - 1)
   await assert.rejects(
     sendAll(() => 10_000),
-    /at offset 4: its CRC is wrong/,
+    /at offset 4: its CRC is wrong \(offsets 4 to 5\)/,
   )
   assert.equal(sent().length, startOf(1))
 })
@@ -85,7 +85,7 @@ test('a split batch that changes while it is sent is never completed', async () 
   flip(400)
   await assert.rejects(
     sendAll(() => 300),
-    CorruptLogError,
+    { name: 'CorruptLogError', message: /its CRC is wrong \(offsets 2 to 3\)/ },
   )
   assert.equal(sent().length, content.length - (content.length % 300))
 })

@@ -113,7 +113,7 @@ export class RangeReader {
     let next = from
     for (let at = 0; this.#isIntact(next, piece, at); at += batchSize(piece, at))
       next = { position: next.position + batchSize(piece, at), offset: batchLastOffset(piece, at) + 1, split: null }
-    if (next === from) throw this.#corrupt(from, 'its CRC is wrong')
+    if (next === from) throw this.#wrongCrc(from, batchLastOffset(piece, 0))
     return next
   }
 
@@ -121,7 +121,7 @@ export class RangeReader {
     const position = Math.min(split.endPosition, from.position + piece.length)
     const crc = crc32c(piece, 0, position - from.position, split.crc)
     if (position < split.endPosition) return { position, offset: from.offset, split: { ...split, crc } }
-    if (crc !== split.storedCrc) throw this.#corrupt(from, 'its CRC is wrong')
+    if (crc !== split.storedCrc) throw this.#wrongCrc(from, split.endOffset - 1)
     return { position, offset: split.endOffset, split: null }
   }
 
@@ -135,6 +135,11 @@ export class RangeReader {
     if (headerProblem(piece, at, range) !== null) return false
     if (position + batchSize(piece, at) > range.position + range.length) return false
     return batchBaseOffset(piece, at) === offset && batchLeaderEpoch(piece, at) === range.leaderEpoch
+  }
+
+  /** An operator needs the last offset to move a group past the batch. */
+  #wrongCrc(from: Progress, lastOffset: number): CorruptLogError {
+    return this.#corrupt(from, `its CRC is wrong (offsets ${from.offset} to ${lastOffset})`)
   }
 
   #corrupt({ offset }: Progress, problem: string): CorruptLogError {
