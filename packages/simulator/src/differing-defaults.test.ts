@@ -94,6 +94,21 @@ test('a dynamic default for all brokers takes effect although a stopped broker h
   assert.deepEqual([await keeping(run, [1, 2]), await problemsOf(run)], [[false, false], []])
 })
 
+test('the problem says that a value is a dynamic setting of one broker, and ends with its removal', async () => {
+  await using run = await clusterWith()
+  const alter = async (operation: 'set' | 'delete', value: string | null) => {
+    const changes = [{ name: 'log.retention.ms', operation, value }]
+    await run.cluster.time.until(
+      incrementalAlterConfigs(run.client, [{ resource: { type: 'broker', name: '2' }, changes }]),
+    )
+    await run.cluster.time.run(1_000)
+    return await problemsOf(run)
+  }
+  const [problem, ...others] = await alter('set', '1000')
+  assert.match(problem!, /ms=1000 on broker 2 \(broker-2, set by "ottla broker alter 2"\), but .* 1 \(broker-1\), 3/)
+  assert.deepEqual([others, await alter('delete', null)], [[], []])
+})
+
 test('different cleanup policies are reported with the empty one that holds', async () => {
   await using run = await clusterWith({ 'log.cleanup.policy': 'compact' })
   assert.match(`${await problemsOf(run)}`, /policy=compact on broker 1 .*so the safer log.cleanup.policy="" holds/)

@@ -1,7 +1,7 @@
 /** Reports the hosts that differ in a default that deletes data or lowers durability, as a problem. */
 import { listed } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import { type BrokerConfig, type DifferingDefault, defaultText } from '@ottla/config'
+import { type BrokerConfig, CONFIG_SOURCE, type DifferingDefault, defaultText } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
 
 const TASK = taskFields('defaults-differ')
@@ -29,9 +29,13 @@ export class DefaultDifferences {
 }
 
 function textOf({ name, groups, safer }: DifferingDefault, { brokers }: MetadataImage): string {
-  const nameOf = ({ nodeId }: BrokerConfig): string => {
+  const nameOf = (broker: BrokerConfig): string => {
+    const { nodeId } = broker
     const host = brokers.get(nodeId)?.listeners[0]?.host
-    return host === undefined ? `${nodeId}` : `${nodeId} (${host})`
+    // No file has such a value, and a restart does not remove it.
+    const isAltered = broker.settings(name)[0]?.source === CONFIG_SOURCE.dynamicBroker
+    const notes = [host ?? [], isAltered ? `set by "ottla broker alter ${nodeId}"` : []].flat()
+    return notes.length === 0 ? `${nodeId}` : `${nodeId} (${notes.join(', ')})`
   }
   const holding = defaultText(safer, name)
   const values = groups.toReversed().map((group) => {
