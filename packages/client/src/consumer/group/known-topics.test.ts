@@ -30,6 +30,8 @@ const CASES: [rule: string, state: GroupState, patterns: RegExp[], count: number
   ['a declaration that is no pattern here matches nothing', stateOf('/(/:0! a:0!'), [/a/], ALL],
   ['on Kafka, a pattern that has started in one topic finds the others new', stateOf(null), [/a/], 0],
   ['so does one of a group that has declared nothing yet', stateOf('a1:1 /b:0'), [/a/], 0],
+  ['but not a topic to which another client has subscribed', stateOf('a1:1 a2:2'), [/a/], 2],
+  ['unless it was missing then', stateOf('a1:1 a2:0'), [/a/], 0],
   ['on Kafka, a pattern that has started in none finds them old', stateOf(null), [/a1/, /a2/], ALL],
 ]
 

@@ -32,6 +32,8 @@ export function oldPartitionCounts({ state, topics, patterns }: KnownTopicsInput
     if (isStarted) return 0
     // The group's offsets in the topic were deleted, or reset to the end.
     if (counts.get(name) === -1 || withRows.has(name)) return Number.POSITIVE_INFINITY
+    // Another client has subscribed to the topic, and may never have had a record to commit there.
+    if (declared.size === 0 && counts.has(name)) return counts.get(name)!
     if (matches(patterns, name) && matches(known, name)) return 0
     return counts.get(name) ?? Number.POSITIVE_INFINITY
   }
