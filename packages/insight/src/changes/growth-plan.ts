@@ -176,6 +176,6 @@ function recipeOf({ topic, total, cleanupPolicy }: GrowthRequest, settings: read
   ]
 }
 
-function quoted(word: string): string {
+export function quoted(word: string): string {
   return /^[\w=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

@@ -140,6 +140,8 @@ const AT_ONCE = /^3 at once$/
 const WAITED = /^3 waited$/
 const NEEDED = /^2 ORDER_NEEDED .*use KEEP.*use IGNORE/s
 const timedOut = (text: string): RegExp => new RegExp(`^2 ORDER_TIMED_OUT .*"a": ${text}$`)
+const RESET =
+  ' \\(if it has auto.offset.reset=latest, stop it and run: ottla group reset-offsets g --topic a:0,1 --to latest --execute\\)'
 const STOPPED = ', but is not reading: start it, or delete its offsets'
 const UNKNOWN_STATE = /^2 GROWTH_REFUSED .*the group "g" may be a stream application/
 
@@ -194,7 +196,7 @@ const CASES: [name: string, Prepare, none: RegExp, keep: RegExp][] = [
     'a member never commits',
     (one, stack) => joinClassic(one, stack, ['b', 'a']),
     NEEDED,
-    timedOut('group "g" has a lag of 8, and no commit in partition 0, 1'),
+    timedOut(`group "g" has a lag of 8, and no commit in partition 0, 1${RESET}`),
   ],
   [
     'a member subscribes by a pattern, beside a stopped group',
@@ -204,7 +206,7 @@ const CASES: [name: string, Prepare, none: RegExp, keep: RegExp][] = [
       await stack.use(await GroupConsumer.join(client, options)).ready()
     },
     NEEDED,
-    timedOut(`group "f" has a lag of 1${STOPPED}; group "g" has a lag of 8, and no commit in partition 0, 1`),
+    timedOut(`group "f" has a lag of 1${STOPPED}; group "g" has a lag of 8, and no commit in partition 0, 1${RESET}`),
   ],
   [
     'a running group has left the topic',

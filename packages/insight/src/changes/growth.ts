@@ -8,7 +8,7 @@ import { createPartitions, describeTopics } from '@ottla/client/admin'
 import type { GroupAccess } from '../groups/group-lag.ts'
 import type { GroupBacklog, GrowthPlan, KeyOrder, UncheckedGroup } from '../views.ts'
 import { StalePlanError } from './change-result.ts'
-import { boundsOf, type GrowthRequest, type PlannedGrowth, planGrowth } from './growth-plan.ts'
+import { boundsOf, type GrowthRequest, type PlannedGrowth, planGrowth, quoted } from './growth-plan.ts'
 import { retryChange } from './retry-change.ts'
 
 /** The writers count as stopped when no end offset has moved for this long. */
@@ -165,15 +165,23 @@ function obstaclesOf(plan: PlannedGrowth, { first, growth }: { first: PlannedGro
     ...(bounds?.some(({ stable, end }) => stable < end) ? ['a transaction is open'] : []),
     ...plan.unchecked.map(uncheckedText),
     ...groups.filter((one) => one.keepsState === null).map(({ name }) => `group "${name}" is stopped or rebalancing`),
-    ...plan.backlogs.map((backlog) => backlogText(backlog, isRunning(backlog.group))),
+    ...plan.backlogs.map((backlog) => backlogText(topic, backlog, isRunning(backlog.group))),
   ]
 }
 
-function backlogText({ group, lag, uncommitted, mayBeMarkers }: GroupBacklog, isRunning: boolean): string {
+function backlogText(
+  topic: string,
+  { group, lag, uncommitted, mayBeMarkers }: GroupBacklog,
+  isRunning: boolean,
+): string {
   const partitions = listed(uncommitted.map(String))
+  // Such a consumer may commit only with a new record, which the stopped writers never send.
+  const reset = `ottla group reset-offsets ${quoted(group)} --topic ${topic}:${uncommitted.join()} --to latest --execute`
+  const mayBeStuck = isRunning && uncommitted.length > 0
   return [
     `group "${group}" has a lag of ${lag}`,
     uncommitted.length > 0 ? `, and no commit in partition ${partitions}` : '',
+    mayBeStuck ? ` (if it has auto.offset.reset=latest, stop it and run: ${reset})` : '',
     mayBeMarkers ? ' (to rule out transaction markers, you need Read on the topic)' : '',
     isRunning ? '' : ', but is not reading: start it, or delete its offsets',
   ].join('')
