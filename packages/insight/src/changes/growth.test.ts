@@ -110,6 +110,15 @@ function storeStart({ client }: TwoBrokers, metadata: string) {
   return commitOnce(new Coordinator(client, 'g'), { offsets, identity: null })
 }
 
+/** A group subscribes and stops. The topic `a` is created afterwards, and gets a record. */
+async function createAfter({ client }: TwoBrokers, subscription: { topics: string[] } | { pattern: string }) {
+  await deleteTopics(client, ['a'])
+  await (await GroupConsumer.join(client, { group: 'g', ...subscription })).close()
+  await createTopics(client, [{ name: 'a', partitions: 2 }])
+  await using producer = new Producer(client)
+  await producer.send('a', { partition: 1, value: 'x' })
+}
+
 /** Makes the brokers describe each classic group with these changes. */
 function describedAs({ faults }: TwoBrokers, change: (group: never) => object): void {
   faults.on(DescribeGroups, async (_, send) => {
@@ -214,6 +223,20 @@ const CASES: [name: string, Prepare, none: RegExp, keep: RegExp][] = [
     NEEDED,
     timedOut(`group "g" has a lag of 1${STOPPED}`),
   ],
+  [
+    'a stopped group has been waiting for its name',
+    (one) => createAfter(one, { topics: ['a'] }),
+    NEEDED,
+    timedOut(`group "g" has a lag of 1, and no commit in partition 1${STOPPED}`),
+  ],
+  [
+    'a stopped group has been waiting for it with a pattern',
+    (one) => createAfter(one, { pattern: 'a|b' }),
+    NEEDED,
+    timedOut(`group "g" has a lag of 1, and no commit in partition 1${STOPPED}`),
+  ],
+  ['a stopped group waits for another name', (one) => createAfter(one, { topics: ['c'] }), AT_ONCE, AT_ONCE],
+  ['a stopped group waits with another pattern', (one) => createAfter(one, { pattern: 'b|c' }), AT_ONCE, AT_ONCE],
   ['a group has stored the end as its start', (one) => storeStart(one, 'ottla-start-offset=4'), NEEDED, WAITED],
   [
     'a group has stored an earlier start',

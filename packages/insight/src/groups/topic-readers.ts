@@ -1,6 +1,6 @@
 /**
- * Finds the groups that read a topic: those with offsets in it, and those with a member that subscribes to it. This is
- * expensive, because it queries every group.
+ * Finds the groups that read a topic: those with offsets in it, those with a member that subscribes to it, and stopped
+ * ones that have been waiting for it to be created. This is expensive, because it queries every group.
  */
 import { inParallel } from '@ottla/base'
 import { type Client, Coordinator, retryRequest } from '@ottla/client'
@@ -13,7 +13,7 @@ import {
   listGroups,
   listShareOffsets,
 } from '@ottla/client/admin'
-import { fetchAllOnce } from '@ottla/client/consumer'
+import { awaits, fetchAllOnce, fetchStateOnce } from '@ottla/client/consumer'
 import { onGroup } from '../access/known-permissions.ts'
 import type { UncheckedGroup } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess } from './group-lag.ts'
@@ -70,6 +70,8 @@ async function readerOf(client: Client, listing: GroupListing, topic: string) {
   const isOpaque =
     error !== null || (description?.type === 'classic' && members.some(({ subscription }) => !subscription))
   if (subscribes || offsets.length > 0) return { listing, description, offsets, isRunning: subscribes || isOpaque }
+  if (description === null && (await isWaitingFor(client, listing, topic)))
+    return { listing, description, offsets, isRunning: false }
   if (!isOpaque || all.length > 0) return null
   return error === null ? ('rebalancing' as const) : ('not-authorized' as const)
 }
@@ -78,4 +80,11 @@ async function offsetsOf(client: Client, { groupId, protocolType }: GroupListing
   const coordinator = new Coordinator(client, groupId)
   if (protocolType === 'share') return (await listShareOffsets(coordinator, BOUND)) ?? []
   return await retryRequest(client, () => fetchAllOnce(coordinator, { partitions: null, identity: null }), BOUND)
+}
+
+async function isWaitingFor(client: Client, { groupId, protocolType }: GroupListing, topic: string): Promise<boolean> {
+  if (protocolType === 'share') return false
+  const coordinator = new Coordinator(client, groupId)
+  const fetch = () => fetchStateOnce(coordinator, { partitions: null, identity: null, storedOnly: true })
+  return awaits(await retryRequest(client, fetch, BOUND), topic)
 }

@@ -40,6 +40,13 @@ export function oldPartitionCounts({ state, topics, patterns }: KnownTopicsInput
   return new Map(topics.map((topic) => [topic.name, countOf(topic)]))
 }
 
+/** Whether the group has declared a topic in which it has no offset, so that its next start reads all of it. */
+export function awaits(state: GroupState, name: string): boolean {
+  const patterns = [...declaredIn(state)].flatMap(patternIn)
+  const counts = oldPartitionCounts({ state, topics: [{ name, isStarted: false }], patterns })
+  return counts.get(name) === 0 && (declaredIn(state).has(name) || matches(patterns, name))
+}
+
 /** Returns what the coordinator has yet to store of this subscription. A pattern stands for the topics that it matches. */
 export function undeclared(state: GroupState, names: readonly string[], patterns: readonly RegExp[]): string[] {
   if (state.subscriptions === null) return []
