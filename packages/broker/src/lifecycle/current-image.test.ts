@@ -25,7 +25,7 @@ function currentOfFirst() {
   const logger = new MemoryLogger()
   const { config } = loadConfig({ overrides: { 'node.id': '1', 'log.retention.ms': '5' } })
   const current = new CurrentImage({ config, features: [], incarnation: 'a', clock: new FakeTime(), logger })
-  let image = { ...clusterImage([{}], { hosts: ['a', 'b', 'c'] }), features: emptyImage.features }
+  let image = { ...clusterImage([{}], { hosts: 'abc' }), features: emptyImage.features }
   const publish = (changes: Partial<MetadataImage>): void => {
     image = { ...image, ...changes, revision: image.revision + 1 }
     current.publish(image)
