@@ -37,6 +37,8 @@ export interface CreateOptions extends SourceOptions, FetchingOptions {
   readonly keep?: number | undefined
   /** Shares nothing with the previous backup. */
   readonly full?: boolean | undefined
+  /** Omits the offset 0 that a group has in a partition only because that is new to it. */
+  readonly storedOnly?: boolean
   /** Receives what needs the operator's attention, but does not make the backup partial. */
   readonly onWarning: (message: string) => void
 }

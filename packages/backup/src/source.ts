@@ -97,7 +97,7 @@ export async function survey(client: Client, options: SourceOptions) {
 export async function readGroups(
   client: Client,
   known: readonly GroupListing[],
-  { signal }: SourceOptions,
+  { signal, storedOnly = false }: SourceOptions & { readonly storedOnly?: boolean },
 ): Promise<{ groups: GroupBackup[]; damage: string[] }> {
   const damage: string[] = []
   const orDamage = <T>(what: string, step: () => Promise<T>): Promise<T | null> =>
@@ -118,7 +118,7 @@ export async function readGroups(
     const readOffsets = async () =>
       isShare
         ? await listShareOffsets(coordinator, { signal, withFinished: true })
-        : await fetchOnce(coordinator, { partitions: null, identity: null, signal })
+        : await fetchOnce(coordinator, { partitions: null, identity: null, storedOnly, signal })
     const positions = types.has(groupId) ? await orDamage(`The group ${groupId}`, readOffsets) : []
     const entries = await entriesOf(client, { type: 'group', name: groupId }, signal).catch(noneIfUnsupported)
     return {

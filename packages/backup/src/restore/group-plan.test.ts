@@ -203,3 +203,24 @@ test(
     assert.deepEqual(texts.sort(), ['g false a', 'jobs true b'])
   }),
 )
+
+test(
+  'a group that has read only the deleted topic is no reader of the recreated one, before or after that is saved',
+  withSite(async (site) => {
+    await site.fill('a')
+    await site.commit('stopped', 'a0=1')
+    await (await site.join('stopped', 'a')).leave()
+    const { backup } = await site.create()
+    await site.recreate('a')
+    await site.commit('reader', 'a0=1')
+    assert.equal(await site.committed('stopped'), 'a0=0 a1=0')
+    const stored = backup.topics[0]!
+    const saved = new SavedRecords({ ...site, request: {} }, { stored, clusterId: null })
+    await saved.add(site.client)
+    const readers = await readersOf(site, [{ name: 'a', stored, logs: [], replacement: { saved, present: null } }])
+    assert.deepEqual(
+      readers.map(({ groupId }) => groupId),
+      ['reader', 'reader'],
+    )
+  }),
+)

@@ -1,9 +1,11 @@
 /** Decides which offsets a restore gives to which groups. A group may repeat records afterwards, but skips none. */
 import { listed } from '@ottla/base'
+import { Coordinator } from '@ottla/client'
 import { describeGroups, groupPositions, listGroups, matchesAny } from '@ottla/client/admin'
+import { fetchOnce } from '@ottla/client/consumer'
 import { type Backup, finishedOf, type GroupBackup, type GroupOffset, repeatableCountOf } from '../manifest.ts'
 import { isSelected } from '../selection.ts'
-import { allOf } from '../source.ts'
+import { allOf, persistently } from '../source.ts'
 import { type Cluster, offsetsOf, overridesOf, presentTopics } from './cluster.ts'
 import { compareLast, historyOf } from './existing.ts'
 import type { Findings, RestoreContext, RestoreRequest } from './request.ts'
@@ -59,11 +61,15 @@ export async function readersOf(cluster: Cluster, topics: readonly ChosenTopic[]
   const replaced = topics.filter(({ replacement }) => replacement !== null)
   if (replaced.length === 0) return []
   const read = async ({ groupId, type }: { groupId: string; type: string }): Promise<GroupBackup> => {
+    const isShare = type === 'share'
+    // Every group of the deleted topic has the implied offset 0 in the recreated one, whether or not it has read that.
+    const call = { partitions: null, identity: null, storedOnly: true, signal }
+    const readStored = () => persistently(client, () => fetchOnce(new Coordinator(client, groupId), call), { signal })
     return {
       groupId,
-      isShare: type === 'share',
+      isShare,
       settings: {},
-      offsets: await groupPositions(client, groupId, { signal }),
+      offsets: await (isShare ? groupPositions(client, groupId, { signal }) : readStored()),
     }
   }
   const saved = await Array.fromAsync(replaced, ({ replacement }) => replacement!.saved.read())

@@ -75,7 +75,7 @@ export class SavedRecords {
   /** Saves the present topic, and resolves when the files are durable. */
   async add(client: Client): Promise<void> {
     const options = { topic: [this.#topic], exclude: [SCHEMAS_TOPIC], signal: this.#signal, onWarning() {} }
-    const { backup } = await createBackup(client, this.#directory, options).catch(withAdvice)
+    const { backup } = await createBackup(client, this.#directory, { ...options, storedOnly: true }).catch(withAdvice)
     syncParents(this.#directory.disk, this.path)
     const [damage] = damageOf({ topics: backup.topics })
     if (damage !== undefined) throw new Error(`Cannot save ${damage}. To restore beside that topic, add --as NAME`)
