@@ -54,8 +54,31 @@ class Fixture implements AsyncDisposable {
     await this.cluster.time.until(producer.close())
   }
 
+  /** Aborts X and commits Y. Each record and each marker has a segment: X at 5, Y at 7, and their markers at 6 and 8. */
+  async transact(values = 'XY'): Promise<void> {
+    const producer = new Producer(this.client, { transactionalId: 'x' })
+    const { log } = this.replica(this.image.leader)!
+    const abort = new Error('abort')
+    for (const value of values) {
+      log.roll()
+      const ending = producer.transaction(async (transaction) => {
+        await transaction.send('t', { key: value, value })
+        log.roll()
+        if (value === 'X') throw abort
+      })
+      await this.cluster.time.until(ending.catch((error) => assert.equal(error, abort)))
+      await this.cluster.time.run(200)
+    }
+    await this.cluster.time.until(producer.close())
+  }
+
   async read(): Promise<string> {
-    return (await this.cluster.time.until(readValues(this.client, 't'))).join('')
+    return (await this.cluster.time.until(readValues(this.client, 't', { isolation: 'read_committed' }))).join('')
+  }
+
+  removeMatching(id: number, names: RegExp): void {
+    const disk = this.cluster.disk(id)
+    for (const name of fileNamesIn(disk, DIRECTORY)) if (names.test(name)) disk.remove(`${DIRECTORY}/${name}`)
   }
 
   /** Moves all files of the segments away. */
@@ -268,4 +291,72 @@ test('a tiered partition reads a missing segment from the object store', async (
   await one.settle()
   await one.restart([3], () => one.remove(3, 0, 2))
   assert.deepEqual([await one.read(), one.gaps, one.replica(3)!.log.logStartOffset], ['abcde', [''], 3])
+})
+
+test('the remedy for the oldest segments of a compacted topic, which rejects DeleteRecords, ends the problem', async () => {
+  await using one = await Fixture.start([3], { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '3600000' })
+  await one.restart([3], () => one.remove(3, 0, 1))
+  const [, marker] = /create the empty file "(.*)" there/.exec(one.problem(3)!)!
+  await one.restart([3], () => one.cluster.disk(3).open(`${DIRECTORY}/${marker}`, { create: true }).close())
+  assert.deepEqual([await one.read(), one.gaps, one.replica(3)!.logStartOffset], ['cde', [''], 2])
+})
+
+for (const offset of [5, 6]) {
+  test(`after a crash, a transaction stays aborted when the segment with its ${offset === 5 ? 'record' : 'marker'} returns`, async () => {
+    await using one = await Fixture.start([3])
+    await one.transact('X')
+    await one.produce('f')
+    one.cluster.crashBroker(3, { power: false })
+    one.cluster.disk(3).rename(`${DIRECTORY}/${fileName(offset, '.log')}`, `/${fileName(offset, '.log')}`)
+    await one.cluster.startBroker(3)
+    await one.restart([3], () => one.putBack(3, offset))
+    assert.equal(await one.read(), 'abcdef')
+  })
+}
+
+test('compaction keeps a transaction aborted while the segment with its records is missing', async () => {
+  const compacted = { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '10000', 'min.cleanable.dirty.ratio': '0' }
+  await using one = await Fixture.start([3], compacted)
+  await one.transact()
+  await one.produce('f')
+  await one.restart([3], () => one.remove(3, 5))
+  assert.equal(one.replica(3)!.log.segmentCount, 3)
+  await one.restart([3], () => one.putBack(3, 5))
+  assert.equal(await one.read(), 'abcdeYf')
+})
+
+for (const isKilled of [false, true]) {
+  for (const files of [/index$/, /(index|snapshot)$/]) {
+    test(`aborted records stay hidden if ${files} is removed after a ${isKilled ? 'crash' : 'shutdown'}`, async () => {
+      await using one = await Fixture.start([3], {}, { 'log.flush.offset.checkpoint.interval.ms': '1000' })
+      await one.transact()
+      await one.produce('f')
+      await one.settle()
+      if (isKilled) one.cluster.crashBroker(3, { power: false })
+      else await one.cluster.stopBroker(3)
+      one.removeMatching(3, files)
+      await one.cluster.startBroker(3)
+      assert.equal(await one.read(), 'abcdeYf')
+    })
+  }
+}
+
+test('aborted records stay hidden if only their transaction index is removed', async (t) => {
+  await using one = await Fixture.start([3])
+  await one.transact()
+  assert.equal(await one.read(), 'abcdeY')
+  await one.restart([3], () => one.removeMatching(3, /\.txnindex$/))
+  const values = await one.read()
+  t.todo('A deleted transaction index exposes aborted records')
+  assert.equal(values, 'abcdeY')
+})
+
+test('aborted records stay hidden while the segment with their marker is missing', async (t) => {
+  await using one = await Fixture.start([3])
+  await one.transact()
+  assert.equal(await one.read(), 'abcdeY')
+  await one.restart([3], () => one.remove(3, 6))
+  const values = await one.read()
+  t.todo('A missing segment can expose aborted records before it')
+  assert.equal(values, 'abcdeY')
 })

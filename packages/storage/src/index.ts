@@ -30,6 +30,7 @@ export {
   readPartitionMetadata,
 } from './files/partition-metadata.ts'
 export { type OffsetRange, SEGMENT_MARKER_PREFIX, segmentMarkerName } from './files/segment-markers.ts'
+export { START_MARKER_PREFIX } from './files/start-marker.ts'
 export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
 export { journalFilesIn } from './journal/journal-files.ts'
 export { Log, type SegmentAge } from './log.ts'

@@ -12,6 +12,7 @@ import {
   isTransactional,
   readControlRecord,
 } from '@ottla/protocol/records'
+import type { OffsetRange } from '../files/segment-markers.ts'
 import type { AbortedTransaction } from '../segment/transaction-index.ts'
 
 export class CleanedTransactions {
@@ -26,12 +27,18 @@ export class CleanedTransactions {
   /** Producer ids with transactional batches since their last marker. */
   readonly #openCommitted = new Set<number>()
   readonly #onRetainedAbort: (transaction: AbortedTransaction) => void
+  readonly #missing: readonly OffsetRange[]
 
-  /** `onRetainedAbort` is called for each aborted transaction that still has batches, when its marker is read. */
+  /**
+   * `onRetainedAbort` is called for each aborted transaction that still has batches, when its marker is read. One that
+   * overlaps the `missing` offsets may have batches there, which must stay aborted when their segment returns.
+   */
   constructor(
     aborted: readonly AbortedTransaction[],
     onRetainedAbort: (transaction: AbortedTransaction) => void = () => {},
+    missing: readonly OffsetRange[] = [],
   ) {
+    this.#missing = missing
     this.#aborted = aborted.toSorted((left, right) => left.firstOffset - right.firstOffset)
     this.#onRetainedAbort = onRetainedAbort
   }
@@ -81,7 +88,10 @@ export class CleanedTransactions {
     for (; this.#next < this.#aborted.length; this.#next++) {
       const transaction = this.#aborted[this.#next]!
       if (transaction.firstOffset > offset) return
-      this.#openAborted.set(transaction.producerId, { transaction, hasBatches: false })
+      const hasBatches = this.#missing.some(
+        ({ from, to }) => transaction.firstOffset < to && from < transaction.lastOffset,
+      )
+      this.#openAborted.set(transaction.producerId, { transaction, hasBatches })
     }
   }
 }

@@ -76,6 +76,7 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
       ...limits,
       directory: log.directory,
       sources: plan.sources,
+      missing: log.missing,
       firstDirtyOffset,
       nowMs,
       // A missing segment that returns must not bring back a deleted key.

@@ -210,7 +210,8 @@ class Compaction {
    * would never reach their markers.
    */
   #transactionsFrom(offset: number): Transactions {
-    return new Transactions(this.#aborted.filter(({ lastOffset }) => lastOffset >= offset))
+    const aborted = this.#aborted.filter(({ lastOffset }) => lastOffset >= offset)
+    return new Transactions(aborted, this.#input.missing)
   }
 
   #sized(source: SourceSegment): SizedSegment {
@@ -243,8 +244,8 @@ class Transactions {
   readonly seen: CleanedTransactions
   onRetainedAbort: (transaction: AbortedTransaction) => void = () => {}
 
-  constructor(aborted: readonly AbortedTransaction[]) {
-    this.seen = new CleanedTransactions(aborted, (transaction) => this.onRetainedAbort(transaction))
+  constructor(aborted: readonly AbortedTransaction[], missing: CompactionInput['missing']) {
+    this.seen = new CleanedTransactions(aborted, (transaction) => this.onRetainedAbort(transaction), missing)
   }
 }
 

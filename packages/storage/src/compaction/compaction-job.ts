@@ -1,5 +1,6 @@
 /** The input and the results of a compaction. They are plain data, because a compaction runs in another thread. */
 import type { DeletionTime } from '@ottla/base/time'
+import type { OffsetRange } from '../files/segment-markers.ts'
 
 /** Limits from the topic and broker configuration. */
 export interface CompactionLimits {
@@ -31,6 +32,8 @@ export interface CompactionInput extends CompactionLimits {
   readonly directory: string
   /** The log's sealed segments up to `endOffset`, in order. */
   readonly sources: readonly SourceSegment[]
+  /** The offsets of missing segments. Default: none. */
+  readonly missing?: readonly OffsetRange[]
   /** The log has already been compacted below this offset. */
   readonly firstDirtyOffset: number
   /** The end of the last source segment, at or below the last stable offset. */

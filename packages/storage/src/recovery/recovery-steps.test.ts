@@ -258,7 +258,7 @@ const ROWS: Row[] = [
   ['a log that ends below its recovery point is scanned again, without its checkpoint', MARKED, { recoveryPoint: 17 }, { scanned: 7, producers: WITHOUT_5, fsyncsMax: 11, removed: MARK, events: 'recovering-from-checkpoint flushed-records-lost' }],
   ['a second scan is fsynced even if it changes nothing', { ...NO_LOG, '0.log': NOTHING }, { ...CLEAN, recoveryPoint: 1, logStartOffset: 0 }, { ...EMPTY, range: '0-0', fsyncsMax: 2, events: 'last-segment-corrupt flushed-records-lost' }],
   ['the segments after a gap are removed, with their snapshots and epochs', { '12.log': batches('12:2') }, { recoveryPoint: 13 }, { range: '10-13', epochs: '1@10 2@12', producers: '5 10 11 12', scanned: 1, fsyncsMax: 3, atRisk: '14-at-0.damaged', removed: '14.log 14.snapshot', events: 'truncated-at-gap unflushed-records-lost' }],
-  ['the segments after a missing one are retained, even beyond the recovery point', { '12.log': null, '10.snapshot': snapshot(5) }, { missing: [{ from: 12, to: 14 }], recoveryPoint: 12 }, { epochs: '1@10 3@14 4@15', producers: '5 10 11 14 15', scanned: 4, fsyncsMax: 7, atRisk: '12.snapshot' }],
+  ['the segments after a missing one are retained, even beyond the recovery point', { '12.log': null, '10.snapshot': snapshot(5) }, { missing: [{ from: 12, to: 14 }], recoveryPoint: 12 }, { epochs: '1@10 3@14 4@15', scanned: 4, fsyncsMax: 7, atRisk: '12.snapshot' }],
   ['a missing segment at the recovery point is a gap', { '12.log': null, '10.snapshot': snapshot(5) }, { recoveryPoint: 12 }, { range: '10-12', epochs: '1@10', producers: '5 10 11', fsyncsMax: 3, atRisk: '12.snapshot 14-at-0.damaged', removed: '14.log 14.snapshot', events: 'truncated-at-gap unflushed-records-lost' }],
 
   ['a snapshot beyond the end is removed durably', { '17.snapshot': snapshot(6) }, {}, { fsyncsMax: 1, removed: '17.snapshot' }],
@@ -375,7 +375,8 @@ test('an unreadable segment fails the recovery, which closes its files and chang
 
 test('recovery reads no segment that a snapshot covers', async () => {
   for (const cleanShutdown of [false, true]) {
-    const { recover } = setUp({}, { cleanShutdown }, (path) => /1[02]\.log$/.test(path))
+    const indexes = { '10.index': NOTHING, '12.index': NOTHING }
+    const { recover } = setUp(indexes, { cleanShutdown }, (path) => /1[02]\.log$/.test(path))
     assert.equal((await recover()).logEndOffset, 16)
   }
 })

@@ -54,11 +54,12 @@ import { replayProducers } from '../producers/replay-producers.ts'
 import type { LogFiles } from '../segment/log-files.ts'
 import { Segment } from '../segment/segment.ts'
 import { indexedBatch } from '../segment/segment-indexes.ts'
-import type { AbortedTransaction } from '../segment/transaction-index.ts'
+import { type AbortedTransaction, TRANSACTION_ENTRY_BYTES } from '../segment/transaction-index.ts'
 import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
 import { CorruptHeaders, type ExpectedBatches } from './corrupt-headers.ts'
 import { DamagedFiles } from './damaged-files.ts'
 import { isMisplaced, isNextBatch, isNextSegment, spansSectors } from './log-end.ts'
+import { abortsOfUnindexed, unindexedOf } from './lost-indexes.ts'
 import {
   isCheckpointOf,
   type RecoveryCheckpoint,
@@ -284,8 +285,10 @@ class Recovery {
   }
 
   async #readOrScan(): Promise<number> {
-    const { cleanShutdown, logger } = this.#options
+    const { cleanShutdown, logger, names } = this.#options
     if (cleanShutdown) {
+      const unindexed = unindexedOf(this.#segments, names)
+      if (unindexed.length > 0) await this.#restoreLostAborts(unindexed)
       const logEndOffset = await this.#readEnd()
       if (logEndOffset !== null) return logEndOffset
       logger.warn(
@@ -296,7 +299,21 @@ class Recovery {
         },
       )
     }
-    return this.#scanFrom(await this.#findStart())
+    const start = await this.#findStart()
+    const unscanned = cleanShutdown ? [] : unindexedOf(this.#segments.slice(0, start.first), names)
+    if (unscanned.length > 0) await this.#restoreLostAborts(unscanned)
+    return this.#scanFrom(start)
+  }
+
+  /** Rebuilds the transaction indexes of these segments, unless they are complete. */
+  async #restoreLostAborts(unindexed: readonly Segment[]): Promise<void> {
+    const { disk, nowMs } = this.#options
+    const found = abortsOfUnindexed(this.#segments, { unindexed, nowMs, snapshots: this.#derived.snapshots })
+    for await (const { segment, aborted } of found) {
+      const bytes = disk.stat(segment.path(TRANSACTION_INDEX_SUFFIX))?.size ?? 0
+      if (aborted.length * TRANSACTION_ENTRY_BYTES > bytes)
+        await this.#restoreAborted(segment, { from: segment.baseOffset, aborted })
+    }
   }
 
   async #findStart(): Promise<ScanStart> {
@@ -401,6 +418,8 @@ class Recovery {
         await this.#truncateBefore(index, logEndOffset)
         break
       }
+      // Only the snapshot knows which transactions have begun or ended in missing segments.
+      if (this.#followsGap(segment, logEndOffset)) await snapshots.loadAt(producers, segment.baseOffset)
       if (index > first) await this.#storeProducers(segment.baseOffset)
       const scanned = await this.#scan(segment, index === first ? checkpoint : null)
       if (scanned === 'corrupt header') return this.#scanWithoutCheckpoint(first)
@@ -413,9 +432,13 @@ class Recovery {
     return logEndOffset
   }
 
-  #continues({ baseOffset }: Segment, logEndOffset: number): boolean {
-    const followsGap = baseOffset > logEndOffset && this.#options.missing.some(({ to }) => to === baseOffset)
-    return followsGap || isNextSegment(baseOffset, { logEndOffset, durableOffset: this.#durableOffset })
+  #continues(segment: Segment, logEndOffset: number): boolean {
+    const isNext = isNextSegment(segment.baseOffset, { logEndOffset, durableOffset: this.#durableOffset })
+    return isNext || this.#followsGap(segment, logEndOffset)
+  }
+
+  #followsGap({ baseOffset }: Segment, logEndOffset: number): boolean {
+    return baseOffset > logEndOffset && this.#options.missing.some(({ to }) => to === baseOffset)
   }
 
   /**

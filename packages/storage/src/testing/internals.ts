@@ -3,6 +3,5 @@
  */
 
 export { SEGMENT_MARKER_PREFIX } from '../files/segment-markers.ts'
-export { START_MARKER_PREFIX } from '../files/start-marker.ts'
 export { UNWRITTEN_BYTES_MAX } from '../log-writer.ts'
 export { RECOVERY_CHECKPOINT_NAME } from '../recovery/recovery-checkpoint.ts'

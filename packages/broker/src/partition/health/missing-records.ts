@@ -10,7 +10,13 @@ import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { NO_LEADER, type PartitionImage } from '@ottla/metadata'
 import { buildEmptyBatch } from '@ottla/protocol/records'
-import { LogOfflineError, type OffsetRange, RemoteLogError, segmentMarkerName } from '@ottla/storage'
+import {
+  LogOfflineError,
+  type OffsetRange,
+  RemoteLogError,
+  START_MARKER_PREFIX,
+  segmentMarkerName,
+} from '@ottla/storage'
 import type { Held } from '../held-partitions.ts'
 import type { Partition } from '../partition.ts'
 import { deletableEndOffset } from '../remote/start-checkpoints.ts'
@@ -154,11 +160,13 @@ export class MissingRecords {
 }
 
 /** How an operator gives up the first gap. Neither way deletes a record that the log still has. */
-function wayOut({ topicName, index, log }: Partition): string {
+function wayOut({ topicName, index, log, rules }: Partition): string {
   const { from, to } = log.missing[0]!
-  if (from === log.logStartOffset) return `run: ottla topic delete-records ${topicName} -p ${index} --before ${to}`
-  const before = log.retainedSegments.findLast(({ baseOffset }) => baseOffset < to)!
-  return `create the empty file "${segmentMarkerName({ from: before.baseOffset, to })}" there, and restart the broker`
+  if (from === log.logStartOffset && rules.deletable)
+    return `run: ottla topic delete-records ${topicName} -p ${index} --before ${to}`
+  const before = log.retainedSegments.findLast(({ baseOffset }) => baseOffset < to)
+  const marker = before ? segmentMarkerName({ from: before.baseOffset, to }) : `${START_MARKER_PREFIX}${to}`
+  return `create the empty file "${marker}" there, and restart the broker`
 }
 
 /**

@@ -16,14 +16,11 @@ import {
   OFFSET_INDEX_SUFFIX,
   offsetInName,
   SNAPSHOT_SUFFIX,
+  START_MARKER_PREFIX,
   TIME_ENTRY_BYTES,
   TIME_INDEX_SUFFIX,
 } from '@ottla/storage'
-import {
-  RECOVERY_CHECKPOINT_NAME,
-  SEGMENT_MARKER_PREFIX,
-  START_MARKER_PREFIX,
-} from '@ottla/storage/testing/internals.ts'
+import { RECOVERY_CHECKPOINT_NAME, SEGMENT_MARKER_PREFIX } from '@ottla/storage/testing/internals.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { LogModel, ModelRecord } from './log-model.ts'
 import type { LogProcess } from './log-process.ts'
