@@ -303,3 +303,13 @@ test('groups that wait for a topic become dormant, count towards the budget, and
   fixture.transcript.advance(CHECK_INTERVAL_MS)
   assert.deepEqual([evicted.sort(), fixture.list(), fixture.storedCount], [['g', 'h'], [], 0])
 })
+
+test('a topic whose offsets were deleted is new to a pattern again once it has been recreated', () => {
+  const fixture = new SubscriptionFixture({ t: 1, u: 1 })
+  fixture.visit([], { regex: '[tu]', commits: { t: 5, u: 5 } })
+  fixture.deleteOffsets([0])
+  assert.deepEqual([fixture.offsets(), fixture.subscriptions()], ['u0=5', '/[tu]:0 t:-1 u:1'])
+  for (const count of [0, 1]) fixture.setTopic('t', count)
+  assert.deepEqual([fixture.offsets(), fixture.subscriptions()], ['u0=5', '/[tu]:0 u:1'])
+  assert.equal(fixture.visit([], { regex: '[tu]' }), 't0=0 u0=5')
+})

@@ -35,6 +35,12 @@ export interface Subscription {
   readonly declared?: readonly string[]
 }
 
+export interface DescribedSubscription {
+  readonly name: string
+  readonly oldPartitionCount: number
+  readonly isDeclared: boolean
+}
+
 /** What is left of a group's offsets after a step. */
 export interface Expiry {
   /** The topics in which the step removes offsets. */
@@ -71,11 +77,12 @@ export class FirstSubscriptions {
     return this.#groups.get(groupId) ?? NONE
   }
 
-  /** Returns how many of the topic's present partitions existed at the group's first subscription, or −1 without one. */
-  oldPartitionCount(groupId: string, name: string): number {
-    const first = this.of(groupId).get(name)
-    if (first === undefined || first.partitionCount === FORGOTTEN) return -1
-    return first.topicId === this.#image().topicsByName.get(name)?.id ? first.partitionCount : 0
+  /** What Ottla's client needs to know. A topic that was forgotten and then recreated is omitted, like any other new one. */
+  describe(groupId: string): DescribedSubscription[] {
+    return [...this.of(groupId)].flatMap(([name, { isDeclared }]) => {
+      const oldPartitionCount = this.#oldPartitionCount(groupId, name)
+      return oldPartitionCount === null ? [] : { name, oldPartitionCount, isDeclared }
+    })
   }
 
   /**
@@ -85,7 +92,7 @@ export class FirstSubscriptions {
   newPartitions(group: Group, names: Iterable<string> = this.of(group.groupId).keys()): Map<string, number[]> {
     const found = new Map<string, number[]>()
     for (const name of hasSubscribed(group) ? names : []) {
-      const oldCount = this.oldPartitionCount(group.groupId, name)
+      const oldCount = this.#oldPartitionCount(group.groupId, name) ?? FORGOTTEN
       const added = oldCount < 0 ? [] : (this.#image().topicsByName.get(name)?.partitions.slice(oldCount) ?? [])
       if (added.length > 0)
         found.set(
@@ -189,6 +196,14 @@ export class FirstSubscriptions {
   /** Yields one tombstone for each record of the group. */
   *tombstones(groupId: string): Generator<CoordinatorRecord> {
     for (const name of this.of(groupId).keys()) yield groupTombstone('firstSubscription', { group: groupId, name })
+  }
+
+  /** Returns how many of the topic's present partitions existed at the first subscription, or null without a record. */
+  #oldPartitionCount(groupId: string, name: string): number | null {
+    const first = this.of(groupId).get(name)
+    if (first === undefined) return null
+    if (first.topicId === this.#image().topicsByName.get(name)?.id) return first.partitionCount
+    return first.partitionCount === FORGOTTEN ? null : 0
   }
 
   /** A negative offset is no progress: Ottla's client stores the start of a consumer that may never commit in one. */

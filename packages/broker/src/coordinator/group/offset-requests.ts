@@ -22,7 +22,7 @@ import {
 } from '../runtime/state-machine.ts'
 import { STEP_RECORDS_MAX } from '../runtime/step-records.ts'
 import { newGroupRecord } from './classic/classic-group-record.ts'
-import type { FirstSubscriptions } from './first-subscriptions.ts'
+import type { DescribedSubscription, FirstSubscriptions } from './first-subscriptions.ts'
 import type { Call, Caller, CommitCheck, CommitRequest, Group, GroupEnvironment } from './group.ts'
 import { withImpliedOffsets } from './implied-offsets.ts'
 import { resetEvents } from './offset-resets.ts'
@@ -50,7 +50,7 @@ export interface FetchGroupReply {
   readonly groupId: string
   readonly topics: FetchedTopics
   readonly errorCode: number
-  readonly subscriptions?: { name: string; oldPartitionCount: number; isDeclared: boolean }[]
+  readonly subscriptions?: readonly DescribedSubscription[]
 }
 
 export type DeleteRequest = RequestOf<typeof OffsetDelete> & { readonly sender?: EventSender }
@@ -231,9 +231,7 @@ export function fetchOffsets(
   const reply = { groupId, topics: stored, errorCode: errorCode('NONE') }
   const { requiredHighWatermark } = mode.reading
   if (storedOnly) {
-    const rows = Array.from(group === undefined ? [] : subscriptions.of(groupId), ([name, { isDeclared }]) => {
-      return { name, oldPartitionCount: subscriptions.oldPartitionCount(groupId, name), isDeclared }
-    })
+    const rows = group === undefined ? [] : subscriptions.describe(groupId)
     return { reply: { ...reply, subscriptions: rows }, requiredHighWatermark }
   }
   const added =
