@@ -156,6 +156,7 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   missingEnd: [-1],
   missingCount: [0],
   segmentAge: [{ appendAgeMs: -1, creationAgeMs: -1, isFromStart: false }],
+  subscriptions: [null],
 }
 
 export function normalised(api: AnyApi, reply: unknown, symbols: SymbolTable): unknown {
