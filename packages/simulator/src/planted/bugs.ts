@@ -15,6 +15,7 @@ import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { KAFKAJS_BUGS } from './kafkajs-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
 import {
+  CLOCK_BEHIND_BUGS,
   MISSING_FILE_BUGS,
   MISSING_SEGMENT_BUGS,
   MISTAKE_BUGS,
@@ -1031,6 +1032,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...MISTAKE_BUGS,
   ...TIME_OFF_BUGS,
   ...WRONG_CLOCK_BUGS,
+  ...CLOCK_BEHIND_BUGS,
   ...MISSING_SEGMENT_BUGS,
   ...MISSING_FILE_BUGS,
   ...PRODUCER_BUGS,

@@ -31,30 +31,10 @@ export const MISTAKE_BUGS: readonly PlantedBug[] = [
     from: "brokerId !== null && (stored !== '' || own !== null)",
     to: 'false',
   }),
-  bug('jump-is-trusted', 'A broker vouches for a jump of its clock at once', {
-    file: DELETION_TIME,
-    from: 'monotonicMs - jump.sinceMs >= JUMP_WAIT_MS',
-    to: 'true',
-  }),
-  bug('start-trusts-clock', 'A starting broker does not compare its clock with the stored time', {
-    file: DELETION_CLOCK,
-    from: 'readTimes(options.disk, path) ?? []',
-    to: '[]',
-  }),
-  bug('clock-ignores-peers', 'A broker follows a clock that the other brokers contradict', {
-    file: DELETION_TIME,
-    from: 'peerOffsetsMs.toSorted(',
-    to: '[].toSorted(',
-  }),
   bug('stamps-by-machine-clock', 'A broker whose clock is behind stamps records and offsets with it', {
     file: DELETION_CLOCK,
     from: 'this.#decide().stampMs : machineMs',
     to: '(this.#decide(), machineMs) : machineMs',
-  }),
-  bug('step-back-is-trusted', 'A broker vouches for a step back of its clock at once', {
-    file: DELETION_TIME,
-    from: 'Math.abs(offsetMs - before.offsetMs)',
-    to: 'offsetMs - before.offsetMs',
   }),
   bug(
     'files-dated-by-machine-clock',
@@ -162,6 +142,30 @@ export const WRONG_CLOCK_BUGS: readonly PlantedBug[] = [
     to: 'false',
   }),
 ].map((one) => ({ ...one, focus: 'wrong-clock' }))
+
+/** A jump forward adds to no age even with these bugs. They lose the records that are dated by a clock that is behind. */
+export const CLOCK_BEHIND_BUGS: readonly PlantedBug[] = [
+  bug('jump-is-trusted', 'A broker vouches for a jump of its clock at once', {
+    file: DELETION_TIME,
+    from: 'monotonicMs - jump.sinceMs >= JUMP_WAIT_MS',
+    to: 'true',
+  }),
+  bug('start-trusts-clock', 'A starting broker does not compare its clock with the stored time', {
+    file: DELETION_CLOCK,
+    from: 'stored === undefined ? this.#machineTime()',
+    to: 'true ? this.#machineTime()',
+  }),
+  bug('clock-ignores-peers', 'A broker follows a clock that the other brokers contradict', {
+    file: DELETION_TIME,
+    from: 'peerOffsetsMs.toSorted(',
+    to: '[].toSorted(',
+  }),
+  bug('step-back-is-trusted', 'A broker vouches for a step back of its clock at once', {
+    file: DELETION_TIME,
+    from: 'Math.abs(offsetMs - before.offsetMs)',
+    to: 'offsetMs - before.offsetMs',
+  }),
+].map((one) => ({ ...one, focus: 'packages/simulator/src/clock-behind.test.ts' }))
 
 export const MISSING_SEGMENT_BUGS: readonly PlantedBug[] = [
   bug('missing-start-is-retention', 'After a crash, a replica takes its missing oldest segments for expired', {
