@@ -11,8 +11,9 @@ import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
-import { forClients, type ReadLease, type ReadRequest, type WhenFull } from '@ottla/storage'
+import { CorruptLogError, forClients, type ReadLease, type ReadRequest, type WhenFull } from '@ottla/storage'
 import type { LogBatch } from './delivery-types.ts'
+import { nextIntactBatch } from './intact-batch.ts'
 import { batchesWith, logBatches } from './log-batches.ts'
 import type { AcquiredRange } from './record-acquirer.ts'
 import type { ShareCounters } from './share-counters.ts'
@@ -268,10 +269,11 @@ export class ShareFetchOperation {
   async #read(
     started: StartedRead,
     limits: { readonly maxBytes: number; readonly minOneBatch: boolean; readonly whenFull: WhenFull },
+    intactOffset?: number,
   ): Promise<Found | null> {
     const { from, offset } = started
     try {
-      const lease = await readFrom(started, limits)
+      const lease = await readFrom({ ...started, offset: intactOffset ?? offset }, limits)
       this.#keep(lease)
       if (lease.kind === 'pending') {
         this.#deadlineMs = Math.max(this.#deadlineMs, this.#beganMs + this.#parts.remoteWaitMs())
@@ -286,6 +288,14 @@ export class ShareFetchOperation {
       const scan = from.dueScanner(nowMs, this.#request.recordsMax)
       return aborted && { ...started, lease, nowMs, batches: await logBatches(lease.parts, aborted, scan) }
     } catch (error) {
+      const searches = error instanceof CorruptLogError && intactOffset === undefined
+      const next = searches ? await nextIntactBatch(from.partition.reads, { from: offset, reader: from.reader }) : null
+      // The batch itself is intact, and the read has failed on the header of a neighbor.
+      if (next !== null && next.baseOffset <= offset) {
+        const oneBatch = { maxBytes: 1, minOneBatch: true, whenFull: 'skip' } as const
+        return this.#read({ ...started, maxOffset: Infinity }, oneBatch, next.readOffset)
+      }
+      if (next !== null) from.postponeCorrupt({ first: offset, last: next.baseOffset - 1 })
       this.#failed.set(from, this.#parts.readError(from.partition, error))
       return null
     }

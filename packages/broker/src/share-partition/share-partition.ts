@@ -63,6 +63,8 @@ const CLOCK_CHECK_MS = 60_000
 const INDEX_INTERVAL_MS = 1_000
 const INDEX_BYTES_PER_MS = 20
 const WRITE_RETRY_MS = 1_000
+/** The interval between reads of a corrupt batch, which may have been mended. */
+const CORRUPT_RETRY_MS = 30_000
 
 export class SharePartition implements PartitionListener {
   readonly id: SharePartitionId
@@ -281,6 +283,15 @@ export class SharePartition implements PartitionListener {
     if (acquired.length > 0) this.#options.probes?.reach('share.records-acquired')
     this.#changed()
     return acquired
+  }
+
+  /** Called instead of `acquire` if the read began with corrupt records. Delays them, so that later ones are delivered. */
+  postponeCorrupt(range: OffsetRange): void {
+    const nowMs = this.#options.clock.wallMs()
+    const delayed = [{ ...range, dueMs: nowMs + CORRUPT_RETRY_MS }]
+    const nothing = { memberId: '', recordsMax: 0, rangeRecordsMax: 0, isExact: true }
+    this.acquire({ from: range.first, batches: [{ ...range, hasRecords: true, delayed }], nowMs }, nothing)
+    this.#fetchQueue.more()
   }
 
   /** Resolves when the acknowledgements are stored. After an error, the consumer still holds the records. */

@@ -280,7 +280,7 @@ test('a topic authorization failure is reported once, and is fatal only for a qu
   await settled(fixture.time, Promise.all([handled, fixture.consumer.leave(), worker.leave()]), 6_000)
 })
 
-test('a partition that a corrupt batch blocks is named in one warning, and the consumer keeps fetching', async (t) => {
+test('a partition with a corrupt batch is named in one warning, and the consumer keeps fetching', async (t) => {
   const { mock } = t.mock.method(process, 'emitWarning', () => {})
   await using fixture = await openFixture()
   const corrupt = { errorCode: errorCode('CORRUPT_MESSAGE'), acknowledgeErrorCode: 0 }
@@ -296,7 +296,7 @@ test('a partition that a corrupt batch blocks is named in one warning, and the c
   await fixture.time.run(5_000)
   assert.ok(fetches > 2, `${fetches} fetches`)
   assert.equal(mock.callCount(), 1)
-  assert.match(`${mock.calls[0]!.arguments}`, /"t-0" is blocked by a corrupt batch.*OTTLA_RETRYING/)
+  assert.match(`${mock.calls[0]!.arguments}`, /"t-0" has a corrupt batch.*OTTLA_RETRYING/)
   await settled(fixture.time, Promise.all([handled, fixture.consumer.leave()]), 6_000)
 })
 

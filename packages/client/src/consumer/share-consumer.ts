@@ -494,7 +494,10 @@ export class ShareConsumer {
 
   #warnOfCorruption(partition: string): void {
     const advice = 'Run "ottla top", which names the batch'
-    this.#warn('OTTLA_RETRYING', `"${partition}" is blocked by a corrupt batch (CORRUPT_MESSAGE). ${advice}`)
+    this.#warn(
+      'OTTLA_RETRYING',
+      `"${partition}" has a corrupt batch, whose records must wait (CORRUPT_MESSAGE). ${advice}`,
+    )
   }
 
   #warn(code: string, text: string): void {
