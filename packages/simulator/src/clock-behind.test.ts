@@ -92,20 +92,14 @@ test('a sole broker that is killed after its clock was behind for half an hour l
   assert.deepEqual(await keptBySoleBroker({ forMs: 30 * MINUTE_MS }), [RECORDS])
 })
 
-test('two clocks of three that are behind for hours lose nothing', async (t) => {
-  const kept = await keptWithSomeBehind([1, 2], { forMs: 2 * HOUR_MS })
-  t.todo('Clocks that are behind for over an hour can expire new records early')
-  assert.deepEqual(kept, ALL_KEPT)
+test('two clocks of three that are behind for hours lose nothing', async () => {
+  assert.deepEqual(await keptWithSomeBehind([1, 2], { forMs: 2 * HOUR_MS }), ALL_KEPT)
 })
 
-test('clocks that are all behind for hours lose nothing while a broker is stopped', async (t) => {
-  const kept = await keptWithOneStopped({ forMs: 2 * HOUR_MS, restarts: false })
-  t.todo('Clocks that are behind for over an hour can expire new records early')
-  assert.deepEqual(kept, ALL_KEPT)
+test('clocks that are all behind for hours lose nothing while a broker is stopped', async () => {
+  assert.deepEqual(await keptWithOneStopped({ forMs: 2 * HOUR_MS, restarts: false }), ALL_KEPT)
 })
 
-test('a sole broker that is killed just after it has followed its clock back loses nothing', async (t) => {
-  const kept = await keptBySoleBroker({ forMs: HOUR_MS })
-  t.todo('Clocks that are behind for over an hour can expire new records early')
-  assert.deepEqual(kept, [RECORDS])
+test('a sole broker that is killed just after it has followed its clock back loses nothing', async () => {
+  assert.deepEqual(await keptBySoleBroker({ forMs: HOUR_MS }), [RECORDS])
 })

@@ -326,7 +326,7 @@ test('compaction keeps a transaction aborted while the segment with its records 
 })
 
 for (const isKilled of [false, true]) {
-  for (const files of [/index$/, /(index|snapshot)$/]) {
+  for (const files of [/index$/, /(index|snapshot)$/, /txnindex$/, /(txnindex|checksums|snapshot)$|^\./]) {
     test(`aborted records stay hidden if ${files} is removed after a ${isKilled ? 'crash' : 'shutdown'}`, async () => {
       await using one = await Fixture.start([3], {}, { 'log.flush.offset.checkpoint.interval.ms': '1000' })
       await one.transact()
@@ -341,22 +341,59 @@ for (const isKilled of [false, true]) {
   }
 }
 
-test('aborted records stay hidden if only their transaction index is removed', async (t) => {
+for (const files of [/txnindex$/, /(txnindex|checksums)$/]) {
+  test(`a running broker rebuilds a transaction index after ${files} is removed, and serves nothing wrong meanwhile`, async () => {
+    await using one = await Fixture.start([3])
+    await one.transact()
+    await one.restart([3])
+    one.removeMatching(3, files)
+    assert.equal(await one.read(), 'abcdeY')
+    await one.restart([3])
+    assert.equal(await one.read(), 'abcdeY')
+  })
+}
+
+test('a transaction whose marker is missing is hidden, and is decided when the marker returns', async () => {
   await using one = await Fixture.start([3])
-  await one.transact()
-  assert.equal(await one.read(), 'abcdeY')
-  await one.restart([3], () => one.removeMatching(3, /\.txnindex$/))
-  const values = await one.read()
-  t.todo('A deleted transaction index exposes aborted records')
-  assert.equal(values, 'abcdeY')
+  await one.transact('XYZ')
+  await one.restart([3], () => one.remove(3, 6, 8))
+  assert.equal(await one.read(), 'abcdeZ')
+  await one.restart([3])
+  assert.equal(await one.read(), 'abcdeZ')
+  await one.restart([3], () => one.putBack(3, 6, 8))
+  assert.equal(await one.read(), 'abcdeYZ')
 })
 
-test('aborted records stay hidden while the segment with their marker is missing', async (t) => {
+test('compaction waits for a missing marker, which may commit its transaction', async () => {
+  const compacted = { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '10000', 'min.cleanable.dirty.ratio': '0' }
+  await using one = await Fixture.start([3], compacted)
+  await one.transact('XYZ')
+  await one.produce('f')
+  await one.restart([3], () => one.remove(3, 6, 8))
+  assert.equal(await one.read(), 'abcdeZf')
+  await one.restart([3], () => one.putBack(3, 6, 8))
+  assert.equal(await one.read(), 'abcdeYZf')
+})
+
+test('a transaction stays hidden when the segment with its marker is given up', async () => {
   await using one = await Fixture.start([3])
   await one.transact()
-  assert.equal(await one.read(), 'abcdeY')
   await one.restart([3], () => one.remove(3, 6))
-  const values = await one.read()
-  t.todo('A missing segment can expose aborted records before it')
-  assert.equal(values, 'abcdeY')
+  const [, marker] = /create the empty file "(.*)" there/.exec(one.problem(3)!)!
+  await one.restart([3], () => one.cluster.disk(3).open(`${DIRECTORY}/${marker}`, { create: true }).close())
+  assert.deepEqual([await one.read(), one.gaps], ['abcdeY', ['']])
+})
+
+test('a follower that copies a gap hides the transaction before it too', async () => {
+  await using one = await Fixture.start([3, 2])
+  await one.cluster.stopBroker(2)
+  await one.transact()
+  await one.restart([3], () => {
+    one.remove(3, 6)
+    void one.cluster.launchBroker(2)
+  })
+  await one.cluster.stopBroker(3)
+  await one.cluster.time.run(2 * NOTICED_MS)
+  assert.deepEqual([one.image.leader, one.replica(2)!.lastStableOffset], [2, 9])
+  assert.equal(await one.read(), 'abcdeY')
 })

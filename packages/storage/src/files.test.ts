@@ -166,8 +166,14 @@ test('startup completes a segment swap whose source segments are deleted, even i
   assert.deepEqual([log.segmentCount, log.logEndOffset], [4, 9])
   assert.deepEqual(namesIn(fixture), [
     ...['.ottla_segment_0_2', '.ottla_segment_2_6', '.ottla_segment_6_8'],
-    ...['.ottla_start_0', fileName(0, '.log'), fileName(2, '.log'), fileName(6, '.log')],
-    ...[fileName(6, '.txnindex'), fileName(8, '.log'), fileName(8, '.snapshot')],
+    ...['.ottla_start_0', fileName(0, '.log'), fileName(0, '.txnindex'), fileName(2, '.log')],
+    ...[
+      fileName(2, '.txnindex'),
+      fileName(6, '.log'),
+      fileName(6, '.txnindex'),
+      fileName(8, '.log'),
+      fileName(8, '.snapshot'),
+    ],
   ])
 })
 

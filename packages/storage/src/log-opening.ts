@@ -133,6 +133,8 @@ export interface OpenedLog {
   readonly logEndOffset: number
   /** See `Losses`. Default: none. */
   readonly missing?: readonly OffsetRange[]
+  /** See `RecoveredLog`. Default: Infinity. */
+  readonly undecidedOffset?: number
   /** Whether the log was opened by recovery, so the files that a clean close writes may be missing. */
   readonly isRecovered: boolean
   /** Whether the directory entry of the first segment may not be durable yet. */

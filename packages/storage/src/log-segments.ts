@@ -26,6 +26,8 @@ export interface LogSegmentsOptions {
   readonly settings: LogSettings
   /** See `Losses`. Default: none. */
   readonly missing?: readonly OffsetRange[] | undefined
+  /** See `RecoveredLog`. Default: Infinity. */
+  readonly undecidedOffset?: number | undefined
 }
 
 /** The segments to compact, and the log state needed to detect later whether they have changed. */
@@ -46,6 +48,7 @@ export class LogSegments {
   readonly #segments: Segment[]
   readonly #retired: RetiredSegments
   #missing: readonly OffsetRange[]
+  #undecidedOffset: number
   #changes = 0
   #truncations = 0
   /** The bytes of all segments except the active one. */
@@ -58,6 +61,7 @@ export class LogSegments {
     this.#retired = new RetiredSegments(options.removals)
     this.#segments = segments
     this.#missing = options.missing ?? NONE_MISSING
+    this.#undecidedOffset = options.undecidedOffset ?? Infinity
     this.transactions = new TransactionIndexes(options.logFiles)
     this.#sealedBytes = sealedBytesOf(segments)
     this.active.activate()
@@ -212,10 +216,18 @@ export class LogSegments {
    * Indexes a transaction whose abort marker was just appended. The entry becomes durable with the marker. Throws
    * DiskError.
    */
-  noteAborted(aborted: AbortedTransaction): void {
-    const file = this.transactions.add(this.active, aborted)
+  noteAborted(aborted: AbortedTransaction, segment = this.active): void {
+    const file = this.transactions.add(segment, aborted)
     this.#options.writer.syncWithNextRound(file)
     this.#options.writer.unsynced.namesChanged()
+  }
+
+  /** Indexes the transactions that are open where a gap is about to begin. Throws DiskError. */
+  noteUndecided(undecided: readonly AbortedTransaction[]): void {
+    const segment = this.#segments.findLast(({ bytes }) => bytes > 0)
+    if (segment === undefined || undecided.length === 0) return
+    for (const transaction of undecided) this.noteAborted(transaction, segment)
+    this.#undecidedOffset = Math.min(this.#undecidedOffset, undecided[0]!.firstOffset)
   }
 
   /** Removes all batches that end at or beyond `offset`, and returns the new end of the log. */
@@ -296,8 +308,13 @@ export class LogSegments {
     return oldest
   }
 
-  /** The sealed segments that end at or below `offset`, for a compaction. */
-  sealedBelow(offset: number): CompactionSources {
+  /**
+   * The sealed segments that end at or below `belowOffset`, for a compaction. They end before a transaction whose marker
+   * may still return.
+   */
+  sealedBelow(belowOffset: number): CompactionSources {
+    const isUndecided = this.#missing.some(({ from }) => from > this.#undecidedOffset)
+    const offset = isUndecided ? Math.min(belowOffset, this.#undecidedOffset) : belowOffset
     const ends = this.#segments.slice(1).map((segment) => segment.baseOffset)
     const count = ends.filter((end) => end <= offset).length
     const sources = this.#segments.slice(0, count).map(({ baseOffset, bytes }, index) => {
@@ -331,6 +348,8 @@ export class LogSegments {
     const old = this.#segments.slice(first, first + cleaned.sources.length)
     const isThere = !this.isTruncatedSince(sources) && first >= 0 && this.#areUnchanged(old, cleaned.sources)
     if (!isThere || !hasCleanedFiles(logFiles.disk, logFiles.directory, cleaned.baseOffset)) return false
+    // The compaction may have taken aborted records for committed ones.
+    if (this.#segments.some((one) => this.transactions.lostPathOf(one) !== null)) return false
     await renameCleanedToSwap(logFiles, cleaned.baseOffset)
     assert(this.#segments[first] === old[0], 'Only the end of the log may change during a segment swap')
     const markers = old.map((_, index) => this.#markerBefore(first + index + 1)!)

@@ -134,7 +134,8 @@ export class Log {
     state.retainsEarlierEpochs = settings.retainsEarlierEpochs
     const producers = new LogProducers(parts, { clock, settings, budget: options.producerBudget })
     const writer = new LogWriter({ disk, directory, timers, syncs, state, settings, leaderEpochs, writeback })
-    const segments = new LogSegments({ logFiles, removals, settings, writer, missing: parts.missing }, parts.segments)
+    const { missing, undecidedOffset } = parts
+    const segments = new LogSegments({ logFiles, removals, settings, writer, missing, undecidedOffset }, parts.segments)
     const tail = new Tail(options.tail)
     if (options.journal?.isOn) {
       const { journal, remembered } = options
@@ -278,14 +279,18 @@ export class Log {
     return missing.length === 0 ? missing : rangesFrom(missing, this.logStartOffset)
   }
   /**
-   * Yields, for each sealed segment, the path of its file if that was removed while the log was open, and otherwise
-   * null. The log may change between two steps. Throws DiskError.
+   * Yields, for each segment, the path of its file or its transaction index if that was removed while the log was open,
+   * and otherwise null. The log may change between two steps. Throws DiskError.
    */
   *removedFiles(): Generator<string | null> {
-    for (const segment of this.#segments.all.slice(0, -1)) {
-      const isGone = this.isUsable && !segment.isRetired && !segment.isNamed
-      yield isGone ? segment.logPath : null
+    for (const segment of this.hasOlderFiles ? [...this.#segments.all] : []) {
+      if (!this.isUsable || segment.isRetired) yield null
+      else yield segment.isNamed ? this.#segments.transactions.lostPathOf(segment) : segment.logPath
     }
+  }
+  /** Whether the log depends on other files than that of its active segment. */
+  get hasOlderFiles(): boolean {
+    return this.segmentCount > 1 || this.#segments.transactions.areAnyKnown
   }
   get settings(): LogSettings {
     return this.#settings
@@ -350,6 +355,7 @@ export class Log {
    */
   skipMissing(offset: number): void {
     this.#state.assertUsable()
+    this.#indexAborts(() => this.#segments.noteUndecided(this.producers.endAtGap(this.logEndOffset)))
     this.#rollAt(offset, this.#clock.wallMs(), { missingFrom: this.logEndOffset })
   }
 
@@ -410,7 +416,7 @@ export class Log {
     if (isMarker) this.#lastMarkerOffset = baseOffset
     if (isMarker || batchProducerId(chunk.buffer, from) >= 0) {
       const aborted = this.producers.applied(chunk.buffer, from, nowMs)
-      if (aborted !== null) this.#noteAborted(aborted)
+      if (aborted !== null) this.#indexAborts(() => this.#segments.noteAborted(aborted))
     }
     const { active } = this.#segments
     const bytes = batchSize(chunk.buffer, from)
@@ -419,9 +425,9 @@ export class Log {
     this.#writer.appended(active, chunk, from)
   }
 
-  #noteAborted(aborted: AbortedTransaction): void {
+  #indexAborts(write: () => void): void {
     try {
-      this.#segments.noteAborted(aborted)
+      write()
     } catch (error) {
       this.#writer.fail('write the transaction index of', error)
     }

@@ -155,6 +155,7 @@ const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   recoveredEpoch: [-1],
   missingEnd: [-1],
   missingCount: [0],
+  epochs: [[]],
   segmentAge: [{ appendAgeMs: -1, creationAgeMs: -1, isFromStart: false }],
   subscriptions: [null],
 }

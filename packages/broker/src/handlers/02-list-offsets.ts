@@ -29,9 +29,10 @@
 import { deferred } from '@ottla/base'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import type { ReplicaLog } from '../cluster/controller/replica-logs.ts'
 import { CONFIRMATION_TIMEOUT_MS } from '../partition/leader/leadership-confirmations.ts'
+import { electionDetails } from '../partition/own-replica-log.ts'
 import type { Partition } from '../partition/partition.ts'
-import { countOf } from '../partition/storage/gap-rules.ts'
 import { findNamedPartition, readError } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type RequestContext, type ServedApi, serve } from './request/handler.ts'
@@ -80,12 +81,11 @@ interface Lookup {
   readonly startMs: number
 }
 
-interface Found {
+/** The fields of `ReplicaLog` are only for the controller's comparison of the replicas. */
+interface Found extends Pick<ReplicaLog, 'missingCount' | 'epochs'> {
   readonly offset: number
   readonly timestamp: number
   readonly leaderEpoch: number
-  /** Only for the controller's comparison of the replicas. */
-  readonly missingCount?: number
 }
 
 const NOT_FOUND: Found = { offset: -1, timestamp: -1, leaderEpoch: -1 }
@@ -219,8 +219,7 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
       // A follower returns the epoch of its last record, so that the controller can find the replica with the newest
       // records (replica-log-queries.ts).
       const leaderEpoch = partition.isLeader ? partition.leaderEpoch : partition.log.lastRecordEpoch
-      const missingCount = partition.isLeader ? 0 : countOf(log.missing)
-      return { offset: bound, timestamp: -1, leaderEpoch, ...(missingCount > 0 && { missingCount }) }
+      return { offset: bound, timestamp: -1, leaderEpoch, ...(!partition.isLeader && electionDetails(log)) }
     }
     case EARLIEST:
       return resultAtOffset(partition, partition.logStartOffset)

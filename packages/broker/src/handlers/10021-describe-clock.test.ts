@@ -4,7 +4,7 @@ import { describeClock } from './10021-describe-clock.ts'
 import type { RequestContext } from './request/handler.ts'
 
 test('DescribeClock needs ClusterAction on the cluster', () => {
-  const report = { timeMs: 1_700_000_000_000, witnessed: [{ fromMs: 1, toMs: 2 }] }
+  const report = { timeMs: 1_700_000_000_000, witnessed: [{ fromMs: 1, toMs: 2 }], stepsBackMs: [1] }
   const { handle } = describeClock(() => report)
   const allowing = (allowed: string) =>
     ({ authorize: (operation: string) => operation === allowed }) as unknown as RequestContext

@@ -2,10 +2,14 @@
  * Reports the state of this broker's own replica to the controller in the same process, for an unclean recovery or
  * election.
  */
+import type { Log } from '@ottla/storage'
 import type { ReplicaQuery } from '../cluster/controller/replica-log-queries.ts'
 import type { ReplicaLog } from '../cluster/controller/replica-logs.ts'
 import type { Partition } from './partition.ts'
 import { countOf } from './storage/gap-rules.ts'
+
+/** A log that lacks more of another one's leader epochs is not recognized as its prefix. */
+const EPOCHS_MAX = 64
 
 interface OwnPartitions {
   find(topicId: string, index: number): Partition | undefined
@@ -24,11 +28,19 @@ export function ownReplicaLog(
   if (partition?.isOffline ?? partitions.isOffline(topicId, index)) return 'failed'
   if (partition === undefined || partition.leaderEpoch !== leaderEpoch || !partition.log.isUsable) return undefined
   const { logStartOffset, logEndOffset } = partition
-  const { lastRecordEpoch, missing } = partition.log
+  const { lastRecordEpoch } = partition.log
   return {
     startOffset: logStartOffset,
     endOffset: logEndOffset,
     lastEpoch: lastRecordEpoch < 0 ? null : lastRecordEpoch,
+    ...electionDetails(partition.log),
+  }
+}
+
+/** What an election compares beyond the fields of Kafka's ListOffsets. */
+export function electionDetails({ missing, leaderEpochs }: Log): Pick<ReplicaLog, 'missingCount' | 'epochs'> {
+  return {
     ...(missing.length > 0 && { missingCount: countOf(missing) }),
+    ...(leaderEpochs.entries.length > 1 && { epochs: leaderEpochs.entries.slice(-EPOCHS_MAX) }),
   }
 }

@@ -124,10 +124,13 @@ export class PartitionReads implements ReadObserver {
     return this.lost.some((gap) => gap.from <= from && to <= gap.to)
   }
 
-  /** Where a read stops for a gap. A follower must find a gap at the start of a response, which names it. */
+  /**
+   * Where a read stops for a gap. A follower must find a gap at the start of a response, which names it. A consumer
+   * finds no marker for a transaction that is hidden before a gap, so that must be the end of its response.
+   */
   #gapOffset(offset: number, reader: Reader): number {
     const isAhead = (gap: OffsetRange): boolean =>
-      reader === 'follower' ? gap.from > offset : gap.to > offset && !this.isLost(gap)
+      gap.from > offset || (reader !== 'follower' && gap.to > offset && !this.isLost(gap))
     return this.#partition.log.missing.find(isAhead)?.from ?? Infinity
   }
 

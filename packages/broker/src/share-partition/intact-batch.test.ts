@@ -112,7 +112,7 @@ test('the search finds the exact end of a corrupt range with few reads, and stop
   assert.equal(await nextIntactBatch(offline, { from: 7, reader: 'consumer' }), null)
 })
 
-test('the unfinished end of a batch with too low a last offset is delivered once the batch is mended', async (t) => {
+test('the unfinished end of a batch with too low a last offset is delivered once the batch is mended', async () => {
   const { fixture, consumer, flip, drain } = await open()
   await consumer.fetch({ maxRecords: 50 })
   await consumer.acknowledge([0, 29, ACCEPT], [30, 49, RELEASE])
@@ -120,7 +120,5 @@ test('the unfinished end of a batch with too low a last offset is delivered once
   await drain()
   flip(0, LAST_OFFSET_DELTA, 32)
   await fixture.time.run(RETRY_MS)
-  const delivered = await drain()
-  t.todo('A corrupt last offset can hide the end of a batch')
-  assert.deepEqual(delivered, ['30-49 x2'])
+  assert.deepEqual(await drain(), ['30-49 x2'])
 })

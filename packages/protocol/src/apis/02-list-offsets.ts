@@ -30,8 +30,9 @@ export const ListOffsets = api(2, 'ListOffsets', {
         timestamp:       timestamp64.since(1).default(-1),
         offset:          int64.since(1).default(-1),
         leaderEpoch:     int32.since(4).default(-1),
-        // An Ottla extension: see `ReplicaLog`.
+        // Ottla's extensions: see `ReplicaLog`.
         missingCount:    int64.tag(10_000, 6).default(0).ignorable(),
+        epochs:          array({ epoch: int32, startOffset: int64 }).tag(10_001, 6).ignorable(),
       }),
     }),
   },

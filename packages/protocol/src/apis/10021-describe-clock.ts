@@ -11,5 +11,7 @@ export const DescribeClock = api(10_021, 'DescribeClock', { versions: [0, 0], fl
     timeMs:         int64,
     /** The periods in which the broker knows that a broker was running. */
     witnessed:      array({ fromMs: int64, toMs: int64 }).tag(0, 0).ignorable(),
+    /** The times to which a broker has stepped back. */
+    stepsBackMs:    array(int64).tag(1, 0).ignorable(),
   },
 })

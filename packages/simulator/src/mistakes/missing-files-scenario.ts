@@ -1,9 +1,10 @@
 /**
  * An operator removes any subset of the files of one replica, or of all replicas but one, while their brokers are
  * stopped, killed or running. A partition has one to three replicas, and a sole replica gets its files back. No reader
- * may miss an acknowledged record, and each replica must have them all again. Retention and compaction run meanwhile,
+ * may miss an acknowledged record or get an aborted one, and each replica must have them all again. Retention and compaction run meanwhile,
  * and must not be taken for a loss.
  */
+import { assert } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { createTopics, electLeaders } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
@@ -31,6 +32,7 @@ const CHECKPOINT_MS = 1000
 const ROUNDS = 2
 const STEP_MS = 50
 const ASIDE = '/aside'
+const ABORTED = 'aborted'
 const WAIT_MS_MAX = 3 * RECOVERY_MS_MAX
 
 type Stop = 'shuts down' | 'is killed' | 'loses power' | 'keeps running'
@@ -100,7 +102,9 @@ class RemovalRun {
   }
 
   async round(): Promise<void> {
-    await this.#produce(this.#trial.faultsMs / 3)
+    await this.#produce(this.#trial.faultsMs / 6)
+    await this.#await('the transactions', this.#transact())
+    await this.#produce(this.#trial.faultsMs / 6)
     const stop = this.#pick<Stop>(['shuts down', 'is killed', 'loses power', 'keeps running'])
     await (this.#replicas.length === 1 ? this.#moveAside(stop) : this.#remove(stop))
     await this.#check()
@@ -145,6 +149,9 @@ class RemovalRun {
     for (const [at, path] of paths.entries()) disk.rename(path, `${ASIDE}/${at}`)
     await this.#start([id])
     await this.#produce(this.#trial.faultsMs, { waits: false })
+    for (const topic of DAMAGED_TOPICS)
+      if (this.#partitionOf(id, topic)?.log.isUsable)
+        await this.#await('a reader of the rest', this.#readCommitted(topic))
     await this.#stop([id], 'shuts down')
     this.#trial.log('the operator puts the segments back')
     for (const [at, path] of paths.entries()) {
@@ -205,6 +212,25 @@ class RemovalRun {
     }
   }
 
+  /** The plain records between its own make a transaction span segments. */
+  async #transact(): Promise<void> {
+    await using producer = new Producer(this.#client, { transactionalId: 'transfers' })
+    for (let count = this.#random.below(4); count > 0; count--) {
+      const value = this.#pick([ABORTED, `record ${this.#sent++}`])
+      const abort = new Error(ABORTED)
+      const sent = new Map<string, number>()
+      const ending = producer.transaction(async (transaction) => {
+        for (const topic of DAMAGED_TOPICS)
+          sent.set(topic, (await transaction.send(topic, { key: value, value })).offset)
+        for (let others = this.#random.below(8); others > 0; others--) this.#send()
+        await this.#producer.flush()
+        if (value === ABORTED) throw abort
+      })
+      await ending.catch((error) => assert(error === abort, `A transaction must not fail: ${error}`))
+      if (value !== ABORTED) for (const [topic, offset] of sent) this.#acknowledged.get(topic)!.set(value, offset)
+    }
+  }
+
   async #produce(forMs: number, { waits = true } = {}): Promise<void> {
     for (let ms = 0; ms < forMs; ms += STEP_MS) {
       this.#send()
@@ -215,9 +241,16 @@ class RemovalRun {
 
   async #read(topic: string): Promise<void> {
     const expected = [...this.#acknowledged.get(topic)!]
-    const found = new Map((await readTopic(this.#client, topic)).map(({ value, offset }) => [String(value), offset]))
+    const found = await this.#readCommitted(topic)
     const lost = expected.filter(([value, offset]) => found.get(value) !== offset).map(([, offset]) => offset)
     if (lost.length > 0) this.anomalies.push(`lost: a reader of ${topic} has missed the offsets ${lost}`)
+  }
+
+  async #readCommitted(topic: string): Promise<Map<string, number>> {
+    const records = await readTopic(this.#client, topic, { isolation: 'read_committed' })
+    const found = new Map(records.map(({ value, offset }) => [String(value), offset]))
+    if (found.has(ABORTED)) this.anomalies.push(`aborted: a reader of ${topic} has got offset ${found.get(ABORTED)}`)
+    return found
   }
 
   async #check(): Promise<void> {

@@ -165,6 +165,16 @@ export const CLOCK_BEHIND_BUGS: readonly PlantedBug[] = [
     from: 'Math.abs(offsetMs - before.offsetMs)',
     to: 'offsetMs - before.offsetMs',
   }),
+  bug('step-back-is-forgotten', 'The periods of another broker count for records that were dated after a step back', {
+    file: 'broker/src/cluster/clock/witnessed-time.ts',
+    from: 'endMs - nowMs > CLOCK_ERROR_MS_MAX',
+    to: 'false',
+  }),
+  bug('step-back-is-not-stored', 'A broker follows its clock back before that is durable', {
+    file: DELETION_CLOCK,
+    from: 'soon.stampMs < stampMs',
+    to: 'false',
+  }),
 ].map((one) => ({ ...one, focus: 'packages/simulator/src/clock-behind.test.ts' }))
 
 export const MISSING_SEGMENT_BUGS: readonly PlantedBug[] = [
@@ -193,8 +203,18 @@ export const MISSING_FILE_BUGS: readonly PlantedBug[] = [
   }),
   bug('summary-hides-a-loss', 'A broker does not notice that a sealed segment is removed while it runs', {
     file: 'storage/src/log.ts',
-    from: 'yield isGone ? segment.logPath : null',
-    to: 'yield null',
+    from: '.lostPathOf(segment) : segment.logPath',
+    to: '.lostPathOf(segment) : null',
+  }),
+  bug('lost-index-is-empty', 'A lost transaction index is taken for that of a segment without aborts', {
+    file: 'storage/src/recovery/lost-indexes.ts',
+    from: 'aborting.has(baseOffset)',
+    to: 'aborting.has(baseOffset) || indexed.has(baseOffset)',
+  }),
+  bug('missing-marker-commits', 'A transaction whose marker is in a missing segment counts as committed', {
+    file: 'storage/src/recovery/recovery.ts',
+    from: 'gap === undefined ? [] : await replay.undecidedAt(gap, segment)',
+    to: '[]',
   }),
   bug('compaction-spans-a-gap', 'Compaction merges the segments around a gap, so that the missing ones cannot return', {
     file: 'storage/src/compaction/compact.ts',

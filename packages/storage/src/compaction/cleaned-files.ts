@@ -15,7 +15,7 @@ import {
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
 import { SEGMENT_SUFFIXES } from '../segment/deleted-names.ts'
-import { ChecksumBuilder, formatChecksums } from '../segment/header-checksums.ts'
+import { ChecksumBuilder, formatChecksums, INDEXED_FLAG } from '../segment/header-checksums.ts'
 import { indexedBatch, SegmentIndexes } from '../segment/segment-indexes.ts'
 import { type AbortedTransaction, formatAbortedTransactions } from '../segment/transaction-index.ts'
 
@@ -104,7 +104,8 @@ export class CleanedFiles {
     const paths = { offset: this.#path(OFFSET_INDEX_SUFFIX), time: this.#path(TIME_INDEX_SUFFIX) }
     syncAndClose(this.#indexes.flush(disk, paths))
     if (hasTransactionIndex) this.#writeWhole(TRANSACTION_INDEX_SUFFIX, formatAbortedTransactions(this.#aborted))
-    this.#writeWhole(CHECKSUMS_SUFFIX, formatChecksums(this.#checksums.ranges))
+    const flag = this.#aborted.length > 0 ? [INDEXED_FLAG] : []
+    this.#writeWhole(CHECKSUMS_SUFFIX, Buffer.concat([formatChecksums(this.#checksums.ranges), ...flag]))
     // Without this fsync, a crash could undo some of the later renames, and leave an index without its segment.
     disk.syncDirectory(directory)
     yield { cost: 0 }

@@ -41,7 +41,7 @@ import {
   readControlRecord,
   readInt64,
 } from '@ottla/protocol/records'
-import type { AbortedTransaction } from '../segment/transaction-index.ts'
+import { type AbortedTransaction, UNDECIDED } from '../segment/transaction-index.ts'
 import { type ProducerState, ProducerTable, type RememberedBatch } from './producer-table.ts'
 
 const SNAPSHOT_VERSION = 1
@@ -285,6 +285,20 @@ export class ProducerStates {
     if (marker.commit) return null
     const lastStableOffset = Math.min(this.firstUnstableOffset, marker.offset + 1)
     return { producerId, firstOffset, lastOffset: marker.offset, lastStableOffset }
+  }
+
+  /**
+   * Ends the open transactions at a gap in the log, which may contain their markers. Returns their entries for the index
+   * of the segment before it.
+   */
+  endAtGap(gapOffset: number): AbortedTransaction[] {
+    const open = [...this.#open]
+    this.#open.clear()
+    return open.map(([producerId, firstOffset]) => {
+      const state = this.#states.find(producerId)
+      if (state !== undefined) state.currentTxnFirstOffset = -1
+      return { producerId, firstOffset, lastOffset: gapOffset - 1, lastStableOffset: UNDECIDED }
+    })
   }
 
   /**

@@ -37,7 +37,7 @@ import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import { syncOrNote } from '../files/failed-sync-file.ts'
-import { LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import { CHECKSUMS_SUFFIX, LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
 import type { LeaderEpochs } from '../files/leader-epochs.ts'
 import {
   createMarker,
@@ -51,15 +51,16 @@ import { CorruptLogError } from '../log-errors.ts'
 import { type ProducerSnapshots, UNSTORED_BYTES_MAX } from '../producers/producer-snapshots.ts'
 import type { ProducerStates } from '../producers/producer-state.ts'
 import { replayProducers } from '../producers/replay-producers.ts'
+import { isFlaggedAsIndexed } from '../segment/header-checksums.ts'
 import type { LogFiles } from '../segment/log-files.ts'
 import { Segment } from '../segment/segment.ts'
 import { indexedBatch } from '../segment/segment-indexes.ts'
-import { type AbortedTransaction, TRANSACTION_ENTRY_BYTES } from '../segment/transaction-index.ts'
-import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
+import { type AbortedTransaction, truncateTransactionIndex } from '../segment/transaction-index.ts'
+import { restoreTransactionIndex, type ScannedAborts } from '../segment/transaction-indexes.ts'
 import { CorruptHeaders, type ExpectedBatches } from './corrupt-headers.ts'
 import { DamagedFiles } from './damaged-files.ts'
 import { isMisplaced, isNextBatch, isNextSegment, spansSectors } from './log-end.ts'
-import { abortsOfUnindexed, unindexedOf } from './lost-indexes.ts'
+import { TransactionReplay, unindexedOf } from './lost-indexes.ts'
 import {
   isCheckpointOf,
   type RecoveryCheckpoint,
@@ -128,6 +129,8 @@ export interface RecoveredLog {
   readonly logEndOffset: number
   /** See `Losses`. */
   readonly missing: readonly OffsetRange[]
+  /** The first offset of a transaction whose marker is missing; Infinity if there is none. */
+  readonly undecidedOffset: number
   /** Whether the log is empty, and its segment's directory entry may not be durable before the first sync round. */
   readonly isFirstSegmentEntryUnsynced: boolean
 }
@@ -185,6 +188,7 @@ class Recovery {
       await this.#restartEmpty(logEndOffset)
       logEndOffset = logStartOffset
     }
+    const undecidedOffset = await this.#hideUndecided()
     this.#segments.at(-1)!.estimateCreation()
     await this.#unmarkFrom(this.#segments.at(-1)!.baseOffset + 1)
     this.#markStart()
@@ -197,7 +201,7 @@ class Recovery {
     if (!areDurable && !isFirstSegmentEntryUnsynced) await logFiles.syncNames()
     this.#markSegments()
     const range = { logStartOffset: this.#startOffset(), logEndOffset }
-    return { segments: this.#segments, ...range, missing: this.#missing, isFirstSegmentEntryUnsynced }
+    return { segments: this.#segments, ...range, missing: this.#missing, undecidedOffset, isFirstSegmentEntryUnsynced }
   }
 
   /** The gaps that recovery has not truncated. */
@@ -285,10 +289,9 @@ class Recovery {
   }
 
   async #readOrScan(): Promise<number> {
-    const { cleanShutdown, logger, names } = this.#options
+    const { cleanShutdown, logger } = this.#options
     if (cleanShutdown) {
-      const unindexed = unindexedOf(this.#segments, names)
-      if (unindexed.length > 0) await this.#restoreLostAborts(unindexed)
+      await this.#restoreLostAborts(Infinity)
       const logEndOffset = await this.#readEnd()
       if (logEndOffset !== null) return logEndOffset
       logger.warn(
@@ -300,20 +303,39 @@ class Recovery {
       )
     }
     const start = await this.#findStart()
-    const unscanned = cleanShutdown ? [] : unindexedOf(this.#segments.slice(0, start.first), names)
-    if (unscanned.length > 0) await this.#restoreLostAborts(unscanned)
+    if (!cleanShutdown)
+      await this.#restoreLostAborts(start.checkpoint?.offset ?? this.#segments[start.first]!.baseOffset)
     return this.#scanFrom(start)
   }
 
-  /** Rebuilds the transaction indexes of these segments, unless they are complete. */
-  async #restoreLostAborts(unindexed: readonly Segment[]): Promise<void> {
-    const { disk, nowMs } = this.#options
-    const found = abortsOfUnindexed(this.#segments, { unindexed, nowMs, snapshots: this.#derived.snapshots })
-    for await (const { segment, aborted } of found) {
-      const bytes = disk.stat(segment.path(TRANSACTION_INDEX_SUFFIX))?.size ?? 0
-      if (aborted.length * TRANSACTION_ENTRY_BYTES > bytes)
-        await this.#restoreAborted(segment, { from: segment.baseOffset, aborted })
+  /** Rebuilds the transaction indexes that may be lost. An empty one stands in for the word of `.checksums`. */
+  async #restoreLostAborts(scannedOffset: number): Promise<void> {
+    const replay = new TransactionReplay(this.#segments, { ...this.#options, ...this.#derived })
+    for (const segment of unindexedOf(this.#segments, { ...this.#options, scannedOffset })) {
+      const aborted = await replay.abortedIn(segment)
+      const isKept = isFlaggedAsIndexed(this.#options.disk, segment.path(CHECKSUMS_SUFFIX)) !== false
+      await this.#restoreAborted(segment, { from: segment.baseOffset, aborted, isKept })
     }
+  }
+
+  /**
+   * Indexes the transactions whose markers are missing, and removes the entries of a gap that has closed. Those of a gap
+   * that an operator has given up stay. Returns `undecidedOffset`.
+   */
+  async #hideUndecided(): Promise<number> {
+    const replay = new TransactionReplay(this.#segments, { ...this.#options, ...this.#derived })
+    const gaps = new Map(this.#missing.map((gap) => [gap.to, gap]))
+    let undecidedOffset = Infinity
+    for (const [index, segment] of this.#segments.entries()) {
+      const next = this.#segments[index + 1]?.baseOffset
+      const gap = gaps.get(next ?? -1)
+      const limits = { endOffset: Infinity, nextSegmentOffset: gap === undefined ? next : 0 }
+      await truncateTransactionIndex(this.#options.logFiles, segment.path(TRANSACTION_INDEX_SUFFIX), limits)
+      const aborted = gap === undefined ? [] : await replay.undecidedAt(gap, segment)
+      if (aborted.length > 0) await this.#restoreAborted(segment, { from: gap!.from, aborted })
+      undecidedOffset = Math.min(undecidedOffset, aborted[0]?.firstOffset ?? Infinity)
+    }
+    return undecidedOffset
   }
 
   async #findStart(): Promise<ScanStart> {
@@ -419,7 +441,8 @@ class Recovery {
         break
       }
       // Only the snapshot knows which transactions have begun or ended in missing segments.
-      if (this.#followsGap(segment, logEndOffset)) await snapshots.loadAt(producers, segment.baseOffset)
+      if (this.#followsGap(segment, logEndOffset) && !(await snapshots.loadAt(producers, segment.baseOffset)))
+        producers.endAtGap(logEndOffset)
       if (index > first) await this.#storeProducers(segment.baseOffset)
       const scanned = await this.#scan(segment, index === first ? checkpoint : null)
       if (scanned === 'corrupt header') return this.#scanWithoutCheckpoint(first)
@@ -558,10 +581,7 @@ class Recovery {
     return isReplicated
   }
 
-  async #restoreAborted(
-    segment: Segment,
-    read: { readonly from: number; readonly aborted: readonly AbortedTransaction[] },
-  ): Promise<void> {
+  async #restoreAborted(segment: Segment, read: ScannedAborts): Promise<void> {
     const { logFiles, syncs } = this.#options
     const path = segment.path(TRANSACTION_INDEX_SUFFIX)
     const file = await restoreTransactionIndex(logFiles, path, { ...read, baseOffset: segment.baseOffset })
@@ -581,6 +601,8 @@ class Recovery {
       if (next !== undefined && next.baseOffset <= offset) continue
       const range = { offset, endOffset: Number.POSITIVE_INFINITY, nowMs: this.#options.nowMs }
       await replayProducers(segment, range, this.#derived.producers)
+      const gap = this.#options.missing.find(({ to }) => to === next?.baseOffset)
+      if (gap !== undefined) this.#derived.producers.endAtGap(gap.from)
     }
   }
 

@@ -12,10 +12,11 @@
 import { assert, freeBuffer } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
 import type { ObjectSource } from '@ottla/base/objects'
-import { fileName, SNAPSHOT_SUFFIX, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import { CHECKSUMS_SUFFIX, fileName, SNAPSHOT_SUFFIX, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { isSnapshot, ProducerStates } from '../producers/producer-state.ts'
 import { replayProducers } from '../producers/replay-producers.ts'
+import { isFlaggedAsIndexed } from '../segment/header-checksums.ts'
 import type { LogFiles } from '../segment/log-files.ts'
 import { OffsetIndex } from '../segment/offset-index.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -96,7 +97,10 @@ export async function copySegment(
       ? await deriveSnapshot(segment, { logFiles, endOffset, nowMs, uploadedState })
       : atEnd
   const abortedPath = segment.path(TRANSACTION_INDEX_SUFFIX)
-  const abortedFile = logFiles.disk.exists(abortedPath) ? logFiles.open(abortedPath, { readOnly: true }) : null
+  // The upload fails if the index is lost.
+  const isIndexed =
+    logFiles.disk.exists(abortedPath) || isFlaggedAsIndexed(logFiles.disk, segment.path(CHECKSUMS_SUFFIX))
+  const abortedFile = isIndexed ? logFiles.open(abortedPath, { readOnly: true }) : null
   const abortedHere = abortedFile === null ? bytesPart(Buffer.alloc(0)) : wholeEntries(abortedFile)
   const aborted = joined([abortedHere, bytesPart(formatAbortedTransactions(abortedLater))])
   const { log, indexes } = merged ?? {

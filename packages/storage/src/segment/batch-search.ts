@@ -64,7 +64,7 @@ function looksLikeBatch(piece: Buffer, at: number, baseOffset: number): boolean 
   return offset >= baseOffset && offset - baseOffset <= RELATIVE_OFFSET_MAX
 }
 
-async function isWhole(file: DiskFile, position: number, bytes: number): Promise<boolean> {
+export async function isWhole(file: Pick<DiskFile, 'read'>, position: number, bytes: number): Promise<boolean> {
   const batch = Buffer.allocUnsafe(bytes)
   return (await file.read(batch, position)) === bytes && checkCrc(batch, 0)
 }

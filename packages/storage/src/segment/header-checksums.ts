@@ -10,7 +10,8 @@
  * | 12     | 4     | contents: the sum of the batches' own CRCs, modulo 2^32                     |
  * | 16     | 4     | the CRC-32C of the preceding 16 bytes                                       |
  *
- * Big-endian, entries back to back, in the order of their ranges. Batches outside all ranges are unchecked.
+ * Big-endian, entries back to back, in the order of their ranges. Batches outside all ranges are unchecked. One byte
+ * after the entries says that the segment has a transaction index, which shows when that file is lost.
  *
  * Validity: an entry with a wrong CRC is ignored. So is an entry whose `contents` do not match: it describes other
  * batches, as after an operator has replaced the segment. A range is corrupt if its `contents` match and its `headers`
@@ -33,6 +34,8 @@ export const RANGE_BYTES = 256 * 1024
 
 const ENTRY_BYTES = 20
 const ENTRY_CRC_AT = 16
+/** Earlier releases ignore it as a torn entry. */
+export const INDEXED_FLAG = Buffer.of(1)
 const BATCH_CRC_AT = 17
 /** The base offset, length, leader epoch, magic byte and CRC of a batch. */
 const COVERED_BYTES = 21
@@ -128,11 +131,36 @@ export function parseChecksums(bytes: Buffer | null): (ChecksumRange & { readonl
  * Appends the entries of durable batches. If the file cannot be written, as on a full disk, the batches stay unchecked.
  */
 export function appendChecksums(logFiles: LogFiles, path: string, ranges: readonly ChecksumRange[]): void {
+  append(logFiles, path, { entries: formatChecksums(ranges), isIndexed: false })
+}
+
+/** Notes that the segment has a transaction index. Ignores a disk error, like `appendChecksums`. */
+export function flagAsIndexed(logFiles: LogFiles, path: string): void {
+  append(logFiles, path, { entries: Buffer.alloc(0), isIndexed: true })
+}
+
+/** Whether the file says that its segment has a transaction index; null if there is no file. Throws DiskError. */
+export function isFlaggedAsIndexed(disk: Pick<Disk, 'stat'>, path: string): boolean | null {
+  const size = disk.stat(path)?.size
+  return size === undefined ? null : endsWithFlag(size)
+}
+
+function endsWithFlag(size: number): boolean {
+  return size % ENTRY_BYTES === INDEXED_FLAG.length
+}
+
+function append(
+  logFiles: LogFiles,
+  path: string,
+  { entries, isIndexed }: { entries: Buffer; isIndexed: boolean },
+): void {
   try {
     const file = logFiles.open(path, { create: true })
     try {
       const size = file.size()
-      file.write(formatChecksums(ranges), size - (size % ENTRY_BYTES))
+      const bytes = isIndexed || endsWithFlag(size) ? Buffer.concat([entries, INDEXED_FLAG]) : entries
+      if (entries.length === 0) file.truncate(size - (size % ENTRY_BYTES))
+      file.write(bytes, size - (size % ENTRY_BYTES))
     } finally {
       file.close()
     }
@@ -147,7 +175,7 @@ export async function truncateChecksums(logFiles: LogFiles, path: string, positi
   if (first === undefined) return
   const file = logFiles.open(path)
   try {
-    file.truncate(first.at)
+    file.truncate(first.at + (endsWithFlag(file.size()) ? INDEXED_FLAG.length : 0))
     await logFiles.syncs.sync(file)
   } finally {
     file.close()

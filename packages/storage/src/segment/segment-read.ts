@@ -1,6 +1,7 @@
 /**
  * Reads batches from a segment file or object, usually with a single read and without copying, and checks their CRCs. A
- * read ends before a corrupt batch, and fails if that is the first.
+ * read ends before a corrupt batch, and fails if that is the first. A read that begins in a gap also checks the batch
+ * before it, because a corrupt last offset would hide the rest of that batch.
  */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
@@ -14,6 +15,7 @@ import {
 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
 import { noRecords, type ReadLease, type ReadRequest } from '../read-lease.ts'
+import { isWhole } from './batch-search.ts'
 import { headerProblem } from './header-problem.ts'
 import type { OffsetIndex } from './offset-index.ts'
 import { type BlockPool, LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from './open-segments.ts'
@@ -48,6 +50,7 @@ export async function readSegment(
   const firstBytesMax = request.maxBytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_BYTES : LARGE_BLOCK_BYTES
   let wantedBytes = Math.min(request.maxBytes + LOOKUP_SLACK_BYTES, firstBytesMax)
   const end = segment.writtenBytes
+  const skipped = { position: 0, bytes: 0 }
   while (position < end) {
     const blockBytes = Math.min(Math.max(wantedBytes, BATCH_OVERHEAD), end - position)
     const block = await shared.takeBlock(blockBytes, request.whenFull ?? 'exceed')
@@ -60,8 +63,14 @@ export async function readSegment(
     const found = selectOrRelease(into.subarray(0, bytes), request, {
       segment,
       position,
+      skipped,
       giveBack: () => shared.giveBlock(block),
     })
+    if (found.kind !== 'more' && found.baseOffset > request.offset && skipped.bytes > 0)
+      await checkSkipped(segment, skipped, `offset ${found.baseOffset}`).catch((error: unknown) => {
+        shared.giveBlock(block)
+        throw error
+      })
     if (found.kind === 'batches') {
       readEnds.ended(request.offset, { offset: found.endOffset, position: position + found.to })
       const lease = new BlockLease(shared, block, into.subarray(found.from, found.to), found.epochMax)
@@ -77,7 +86,19 @@ export async function readSegment(
     }
     wantedBytes = Math.max(found.bytes, Math.min(request.maxBytes, LARGE_BLOCK_BYTES))
   }
+  if (skipped.bytes > 0) await checkSkipped(segment, skipped, 'the next segment')
   return null
+}
+
+/** The last batch that a read has passed. It has no bytes if there is none. */
+interface SkippedBatch {
+  position: number
+  bytes: number
+}
+
+async function checkSkipped(segment: ReadableSegment, { position, bytes }: SkippedBatch, next: string): Promise<void> {
+  const isIntact = position + bytes <= segment.writtenBytes && (await isWhole(segment.file, position, bytes))
+  if (!isIntact) throw corrupt({ segment, position }, `its CRC is wrong (it may have any offset before ${next})`)
 }
 
 function readInto(segment: ReadableSegment, into: Buffer, position: number): Promise<number> {
@@ -88,13 +109,14 @@ function readInto(segment: ReadableSegment, into: Buffer, position: number): Pro
 type Selection =
   | {
       readonly kind: 'batches'
+      readonly baseOffset: number
       readonly from: number
       readonly to: number
       readonly endOffset: number
       readonly epochMax: number
     }
   /** The batch that contains the offset exists, but the request's limits exclude it. */
-  | { readonly kind: 'nothing' }
+  | { readonly kind: 'nothing'; readonly baseOffset: number }
   /** Another file read is needed, of at least `bytes` starting at `at`. */
   | { readonly kind: 'more'; readonly at: number; readonly bytes: number }
 
@@ -104,10 +126,15 @@ interface ReadLocation {
   readonly position: number
 }
 
+interface Search extends ReadLocation {
+  /** The search updates it. */
+  readonly skipped: SkippedBatch
+}
+
 function selectOrRelease(
   buffer: Buffer,
   request: SegmentRequest,
-  { giveBack, ...location }: ReadLocation & { readonly giveBack: () => void },
+  { giveBack, ...location }: Search & { readonly giveBack: () => void },
 ): Selection {
   try {
     return selectBatches(buffer, request, location)
@@ -117,22 +144,25 @@ function selectOrRelease(
   }
 }
 
-function selectBatches(buffer: Buffer, request: SegmentRequest, location: ReadLocation): Selection {
+function selectBatches(buffer: Buffer, request: SegmentRequest, location: Search): Selection {
   let from = 0
   while (from + BATCH_OVERHEAD <= buffer.length) {
     const bytes = checkedSize(buffer, from, location)
     if (batchLastOffset(buffer, from) >= request.offset) break
+    location.skipped.position = location.position + from
+    location.skipped.bytes = bytes
     from += bytes
   }
   if (from + BATCH_OVERHEAD > buffer.length) return { kind: 'more', at: from, bytes: BATCH_OVERHEAD }
   const firstBytes = batchSize(buffer, from)
   if (batchLastOffset(buffer, from) >= (request.logEndOffset ?? Infinity))
     throw corrupt({ ...location, position: location.position + from }, 'its offset is beyond the end of the log')
-  if (batchBaseOffset(buffer, from) >= request.maxOffset) return { kind: 'nothing' }
-  if (firstBytes > request.maxBytes && !request.minOneBatch) return { kind: 'nothing' }
+  const baseOffset = batchBaseOffset(buffer, from)
+  if (baseOffset >= request.maxOffset) return { kind: 'nothing', baseOffset }
+  if (firstBytes > request.maxBytes && !request.minOneBatch) return { kind: 'nothing', baseOffset }
   if (from + firstBytes > buffer.length) return { kind: 'more', at: from, bytes: firstBytes }
   if (!checkCrc(buffer, from)) {
-    const offsets = `offsets ${batchBaseOffset(buffer, from)} to ${batchLastOffset(buffer, from)}`
+    const offsets = `offsets ${baseOffset} to ${batchLastOffset(buffer, from)}`
     throw corrupt({ ...location, position: location.position + from }, `its CRC is wrong (${offsets})`)
   }
   const limit = Math.min(buffer.length, from + request.maxBytes)
@@ -149,6 +179,7 @@ function selectBatches(buffer: Buffer, request: SegmentRequest, location: ReadLo
   }
   return {
     kind: 'batches',
+    baseOffset,
     from,
     to,
     endOffset: batchLastOffset(buffer, last) + 1,

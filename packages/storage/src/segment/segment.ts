@@ -520,7 +520,7 @@ export class Segment {
     this.#loadedIndexes().truncateTo(offset)
     this.endAt(from)
     this.checkpointedBytes = 0
-    await truncateTransactionIndex(this.#logFiles, this.path(TRANSACTION_INDEX_SUFFIX), offset)
+    await truncateTransactionIndex(this.#logFiles, this.path(TRANSACTION_INDEX_SUFFIX), { endOffset: offset })
     const end = await this.readEnd()
     assert(end.position === from && end.endOffset <= offset, 'A truncated segment must end at the truncation point')
   }

@@ -10,7 +10,10 @@
  * | 18     | 8     | lastOffset: of the abort marker                                    |
  * | 26     | 8     | lastStableOffset: as of the marker                                 |
  *
- * Big-endian, entries back to back, in the order of the markers. A segment without entries has no file.
+ * Big-endian, entries back to back, in the order of the markers. A segment without entries needs no file.
+ *
+ * A transaction whose marker is in a missing segment is *undecided*. Its entry follows the others of the segment before
+ * the gap, with that segment's last offset, and a lastStableOffset of −1. It hides the records until the marker returns.
  *
  * Crash rule: an incomplete entry at the end is ignored. When a segment is truncated, the entries of the removed
  * markers are removed too.
@@ -30,6 +33,7 @@ export interface AbortedTransaction {
   readonly lastStableOffset: number
 }
 
+export const UNDECIDED = -1
 const VERSION = 0
 export const LAST_OFFSET_AT = 18
 export const TRANSACTION_ENTRY_BYTES = 34
@@ -92,6 +96,15 @@ export class TransactionIndexReader {
     return low + (below < 0 ? block.length : below)
   }
 
+  /** Subtracts from `count` the undecided entries at its end, if their segment's batches reach `offset`. */
+  async countDecided(count: number, offset: number): Promise<number> {
+    for (let left = count; left > 0; left--) {
+      const [entry] = await this.read(left - 1, 1)
+      if (entry?.lastStableOffset !== UNDECIDED || entry.lastOffset + 1 < offset) return left
+    }
+    return 0
+  }
+
   async #isBelow(index: number, offset: number): Promise<boolean> {
     const [entry] = await this.read(index, 1)
     return entry !== undefined && entry.lastOffset < offset
@@ -99,14 +112,20 @@ export class TransactionIndexReader {
 }
 
 /**
- * Durably removes the entries whose marker is at or after the end of a segment that may have been truncated. A segment
- * without aborted transactions has no file. A file of an unknown version is left unchanged. Rejects with DiskError.
+ * Durably removes the entries whose marker is at or after the end of a segment that may have been truncated, and the
+ * undecided ones, unless there is a gap before `nextSegmentOffset`. A file of an unknown version is left unchanged.
+ * Rejects with DiskError.
  */
-export async function truncateTransactionIndex(logFiles: LogFiles, path: string, endOffset: number): Promise<void> {
+export async function truncateTransactionIndex(
+  logFiles: LogFiles,
+  path: string,
+  { endOffset, nextSegmentOffset = 0 }: { readonly endOffset: number; readonly nextSegmentOffset?: number | undefined },
+): Promise<void> {
   if (!logFiles.disk.exists(path)) return
   const file = logFiles.open(path)
   try {
-    const retainedCount = await new TransactionIndexReader(file).countBelow(endOffset)
+    const reader = new TransactionIndexReader(file)
+    const retainedCount = await reader.countDecided(await reader.countBelow(endOffset), nextSegmentOffset)
     if (retainedCount * TRANSACTION_ENTRY_BYTES === file.size()) return
     file.truncate(retainedCount * TRANSACTION_ENTRY_BYTES)
     await logFiles.syncs.sync(file)

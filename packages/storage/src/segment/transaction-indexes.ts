@@ -1,7 +1,14 @@
 import { firstIndex } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
 import { readInt64 } from '@ottla/protocol/records'
-import { fileNamesIn, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import {
+  CHECKSUMS_SUFFIX,
+  fileName,
+  fileNamesIn,
+  segmentOffsetsIn,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../files/file-names.ts'
+import { flagAsIndexed, isFlaggedAsIndexed } from './header-checksums.ts'
 import type { LogFiles } from './log-files.ts'
 import {
   type AbortedTransaction,
@@ -10,6 +17,7 @@ import {
   LAST_OFFSET_AT,
   TRANSACTION_ENTRY_BYTES,
   TransactionIndexReader,
+  UNDECIDED,
 } from './transaction-index.ts'
 
 interface IndexedSegment {
@@ -24,6 +32,14 @@ export interface ReadRange {
   readonly to: number
 }
 
+export interface ScannedAborts {
+  /** The offset at which the scan began. */
+  readonly from: number
+  readonly aborted: readonly AbortedTransaction[]
+  /** Whether the segment gets a file even without entries. */
+  readonly isKept?: boolean
+}
+
 /** The maximum number of entries in memory. */
 const RECENT_MAX = 500
 
@@ -31,6 +47,8 @@ const RECENT_MAX = 500
  * The transaction indexes of one log's segments, which list the aborted transactions. Only the newest entries are in
  * memory, because a producer that keeps aborting and retrying creates millions of them. A log without aborted
  * transactions has no such files.
+ *
+ * An index that is lost is never taken for an empty one: its use fails, until recovery has rebuilt it.
  */
 export class TransactionIndexes {
   readonly #logFiles: LogFiles
@@ -39,8 +57,8 @@ export class TransactionIndexes {
   #recentFrom = Number.POSITIVE_INFINITY
   #additions = 0
   /**
-   * The base offsets of the segments that have a transaction index, in ascending order. Null until the directory is
-   * read.
+   * The base offsets of the segments that should have a transaction index, in ascending order. Null until the directory
+   * is read.
    */
   #bases: number[] | null = null
 
@@ -97,10 +115,7 @@ export class TransactionIndexes {
     range: ReadRange,
     { found, scanned }: { readonly found: AbortedTransaction[]; readonly scanned: AbortedTransaction[] },
   ): Promise<boolean> {
-    const path = segment.path(TRANSACTION_INDEX_SUFFIX)
-    // The index file may be missing, because compaction deletes it once it is empty.
-    if (!this.#logFiles.disk.exists(path)) return false
-    const file = this.#logFiles.open(path, { readOnly: true })
+    const file = this.#logFiles.open(segment.path(TRANSACTION_INDEX_SUFFIX), { readOnly: true })
     try {
       const reader = new TransactionIndexReader(file)
       for (let index = await reader.countBelow(range.from); index < reader.count; index += BLOCK_ENTRIES) {
@@ -114,10 +129,12 @@ export class TransactionIndexes {
     }
   }
 
-  /** Adds an entry to the active segment's file; the caller syncs the file and closes it. Throws DiskError. */
+  /** Appends an entry to the segment's file; the caller syncs the file and closes it. Throws DiskError. */
   add(segment: IndexedSegment, aborted: AbortedTransaction): DiskFile {
     const bases = this.#listed()
-    const file = this.#logFiles.open(segment.path(TRANSACTION_INDEX_SUFFIX), { create: true })
+    const at = countBefore(bases, (base) => base < segment.baseOffset)
+    const isNew = bases[at] !== segment.baseOffset
+    const file = this.#logFiles.open(segment.path(TRANSACTION_INDEX_SUFFIX), { create: isNew })
     try {
       const end = new TransactionIndexReader(file).count * TRANSACTION_ENTRY_BYTES
       file.write(formatAbortedTransactions([aborted]), end)
@@ -125,9 +142,27 @@ export class TransactionIndexes {
       file.close()
       throw error
     }
-    this.#remember(aborted)
-    if (bases.at(-1) !== segment.baseOffset) bases.push(segment.baseOffset)
+    // An undecided entry may share its last offset with the one before it.
+    if (aborted.lastStableOffset === UNDECIDED) this.#forgetRecent()
+    else this.#remember(aborted)
+    if (isNew) {
+      bases.splice(at, 0, segment.baseOffset)
+      flagAsIndexed(this.#logFiles, segment.path(CHECKSUMS_SUFFIX))
+    }
     return file
+  }
+
+  /** Whether a segment is known to have an index. Does not read the directory. */
+  get areAnyKnown(): boolean {
+    return (this.#bases?.length ?? 0) > 0
+  }
+
+  /** The path of the segment's index if that file is lost, and otherwise null. Throws DiskError. */
+  lostPathOf(segment: IndexedSegment): string | null {
+    const bases = this.#listed()
+    if (bases[countBefore(bases, (base) => base < segment.baseOffset)] !== segment.baseOffset) return null
+    const path = segment.path(TRANSACTION_INDEX_SUFFIX)
+    return this.#logFiles.disk.exists(path) ? null : path
   }
 
   #remember(aborted: AbortedTransaction): void {
@@ -145,7 +180,8 @@ export class TransactionIndexes {
     const bases = this.#listed()
     const first = countBefore(bases, (base) => base < others[0]!.baseOffset)
     const end = countBefore(bases, (base) => base <= others.at(-1)!.baseOffset)
-    const isIndexed = this.#logFiles.disk.exists(segment.path(TRANSACTION_INDEX_SUFFIX))
+    // The swap removes an empty index.
+    const isIndexed = (this.#logFiles.disk.stat(segment.path(TRANSACTION_INDEX_SUFFIX))?.size ?? 0) > 0
     bases.splice(first, end - first, ...(isIndexed ? [segment.baseOffset] : []))
     this.#forgetRecent()
   }
@@ -167,9 +203,21 @@ export class TransactionIndexes {
   }
 
   #listed(): number[] {
-    const { disk, directory } = this.#logFiles
-    this.#bases ??= segmentOffsetsIn(fileNamesIn(disk, directory), TRANSACTION_INDEX_SUFFIX)
+    this.#bases ??= this.#list()
     return this.#bases
+  }
+
+  /** Also flags the indexes that an earlier release or a recovery has written. */
+  #list(): number[] {
+    const { disk, directory } = this.#logFiles
+    const names = fileNamesIn(disk, directory)
+    const bases = new Set(segmentOffsetsIn(names, TRANSACTION_INDEX_SUFFIX))
+    for (const base of segmentOffsetsIn(names, CHECKSUMS_SUFFIX)) {
+      const path = `${directory}/${fileName(base, CHECKSUMS_SUFFIX)}`
+      if (isFlaggedAsIndexed(disk, path)) bases.add(base)
+      else if (bases.has(base)) flagAsIndexed(this.#logFiles, path)
+    }
+    return [...bases].sort((left, right) => left - right)
   }
 }
 
@@ -206,11 +254,10 @@ function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boo
 export async function restoreTransactionIndex(
   logFiles: LogFiles,
   path: string,
-  read: { readonly baseOffset: number; readonly from: number; readonly aborted: readonly AbortedTransaction[] },
+  read: ScannedAborts & { readonly baseOffset: number },
 ): Promise<DiskFile | null> {
-  const { aborted } = read
-  const exists = logFiles.disk.exists(path)
-  if (!exists && aborted.length === 0) return null
+  const { aborted, isKept = false } = read
+  if (!isKept && aborted.length === 0 && !logFiles.disk.exists(path)) return null
   const file = logFiles.open(path, { create: true })
   try {
     const retainedBytes = await bytesBefore(file, read)

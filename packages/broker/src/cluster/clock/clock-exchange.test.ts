@@ -10,7 +10,7 @@ function fixture(cluster: Cluster, answerMs: number | null) {
   const asked: number[] = []
   const ask = async (id: number) => {
     asked.push(id)
-    return answerMs === null ? null : { timeMs: answerMs, witnessed: [] }
+    return answerMs === null ? null : { timeMs: answerMs, witnessed: [], stepsBackMs: [] }
   }
   const exchange = new ClockExchange({ brokerId: 1, listener: 'PLAINTEXT', image: () => image, ask, clock, logger })
   return { exchange, asked, clock, events: () => logger.lines.map(({ fields }) => fields['event']) }

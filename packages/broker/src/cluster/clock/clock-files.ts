@@ -2,7 +2,7 @@
  * Stores a broker's times in two JSON files of a log directory. Each is replaced atomically. If a write fails or is
  * lost, the next start finds less witnessed time, which can only delay deletion.
  *
- * - `.ottla_uptime` is [[FROM,TO],…], the witnessed periods.
+ * - `.ottla_uptime` is [[FROM,TO],…,STEP,…]: the witnessed periods, and then the steps back.
  * - `.ottla_clock` is {"timeMs":N} with a recent trusted time, or {"jumpMs":N,"lastedMs":N,"timeMs":N}, which adds the
  *   time according to a jump, and the running time for which that has lasted. A start continues from these values, as
  *   if the machine had been suspended.
@@ -11,15 +11,14 @@
  * last period is that of 2.0, and counts as witnessed.
  */
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
-import type { Span } from '@ottla/base/time'
+import type { Witness } from './witnessed-time.ts'
 
 const CLOCK_NAME = '.ottla_clock'
 const UPTIME_NAME = '.ottla_uptime'
 
-export interface StoredTimes {
+export interface StoredTimes extends Witness {
   readonly timeMs: number
   readonly wait: { readonly jumpMs: number; readonly lastedMs: number } | null
-  readonly witnessed: readonly Span[]
 }
 
 /**
@@ -38,9 +37,10 @@ export function readTimes(disk: Pick<Disk, 'exists' | 'readFile'>, directory: st
   if (clock === null && uptime === null) return null
   const timeMs = Number(/"timeMs":(\d{1,15})\}/.exec(clock ?? '')?.[1] ?? 0)
   const wait = /"jumpMs":(\d{1,15}),"lastedMs":(\d{1,7}),/.exec(clock ?? '')
-  const spans = uptime === null ? [{ fromMs: 0, toMs: 0 }] : spansIn(uptime)
+  const { witnessed: spans, stepsBackMs } = witnessIn(uptime ?? '[[0,0]]')
   return {
     timeMs,
+    stepsBackMs,
     wait: wait && { jumpMs: Number(wait[1]), lastedMs: Number(wait[2]) },
     witnessed: spans.map((span) => (span === spans.at(-1) ? { ...span, toMs: Math.max(span.toMs, timeMs) } : span)),
   }
@@ -49,13 +49,13 @@ export function readTimes(disk: Pick<Disk, 'exists' | 'readFile'>, directory: st
 /** Ignores a disk error, because the checkpoints report a directory that cannot be written. */
 export async function writeTimes(
   syncs: Pick<SyncQueue, 'replaceFile'>,
-  { directory, timeMs, wait, witnessed }: StoredTimes & { readonly directory: string },
+  { directory, timeMs, wait, witnessed, stepsBackMs }: StoredTimes & { readonly directory: string },
 ): Promise<void> {
   const write = (name: string, value: unknown) =>
     syncs.replaceFile(`${directory}/${name}`, Buffer.from(JSON.stringify(value)))
   const pairs = witnessed.map(({ fromMs, toMs }) => [fromMs, toMs])
   try {
-    await write(UPTIME_NAME, pairs)
+    await write(UPTIME_NAME, [...pairs, ...stepsBackMs])
     await write(CLOCK_NAME, { ...wait, timeMs })
   } catch (error) {
     rethrowUnlessDiskError(error)
@@ -63,10 +63,12 @@ export async function writeTimes(
 }
 
 /** Returns no period unless the text is complete, and its times ascend. */
-function spansIn(text: string): Span[] {
+function witnessIn(text: string): Witness {
   const pairs = Array.from(text.matchAll(/\[(\d{1,15}),(\d{1,15})\]/g), ([, from, to]) => [Number(from), Number(to)])
   const ascends = pairs.flat().every((timeMs, at, all) => at === 0 || all[at - 1]! <= timeMs)
-  return ascends && JSON.stringify(pairs) === text ? pairs.map(([from, to]) => ({ fromMs: from!, toMs: to! })) : []
+  const stepsBackMs = (text.slice(text.lastIndexOf(']', text.length - 2)).match(/\d{1,15}/g) ?? []).map(Number)
+  if (!ascends || JSON.stringify([...pairs, ...stepsBackMs]) !== text) return { witnessed: [], stepsBackMs: [] }
+  return { witnessed: pairs.map(([from, to]) => ({ fromMs: from!, toMs: to! })), stepsBackMs }
 }
 
 function rethrowUnlessDiskError(error: unknown): void {

@@ -1,5 +1,5 @@
 /**
- * One or three brokers run, stop and lose their disks, and one clock at a time is wrong. No broker may find a
+ * One or three brokers run, stop and lose their disks, and their clocks are wrong. No broker may find a
  * record older than the time for which some broker has run since it was written, and in the end all count that time.
  */
 import assert from 'node:assert/strict'
@@ -67,7 +67,7 @@ class Machine {
 class World {
   readonly time = new FakeTime({ wallMs: 1_700_000_000_000, isAlone: true })
   readonly machines: Machine[]
-  /** A sole broker loses the time under a wrong clock. */
+  /** Brokers that follow a wrong clock lose witnessed time. */
   isLate = false
   readonly records: { timestampMs: number; witnessedMs: number }[] = []
 
@@ -124,6 +124,24 @@ async function setClockWrong(world: World, walk: Walk): Promise<void> {
   }
 }
 
+/** Most or all clocks are behind, and their brokers follow them. Another broker may be stopped meanwhile. */
+async function setClocksBack(world: World, walk: Walk): Promise<void> {
+  await world.startAll()
+  world.isLate = true
+  const { machines } = world
+  const other = machines.length > 1 ? walk.pick(machines) : null
+  const wrong = machines.filter((machine) => machine !== other || walk.oneIn(3, 'all clocks'))
+  if (other !== null && walk.oneIn(2, 'one is stopped')) await other.stop()
+  for (const wrongMs of [-walk.pick([1, 30]) * DAY_MS, 0]) {
+    for (const machine of wrong) machine.wrongMs = wrongMs
+    for (const ms of [0, 2 * HOUR_MS, 0, walk.pick([0, 2 * DAY_MS])]) {
+      await world.pass(ms)
+      world.write(walk.pick(world.running))
+      world.check()
+    }
+  }
+}
+
 test('every broker counts the time that some broker has witnessed, and no other', async () => {
   await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 1000 : 20 }, async (walk) => {
     const world = new World(walk.pick([1, 3]))
@@ -149,6 +167,7 @@ test('every broker counts the time that some broker has witnessed, and no other'
           for (const machine of some(false)) await machine.start()
         },
         'wrong clock': () => setClockWrong(world, walk),
+        ...(walk.oneIn(2, 'with clocks behind') && { 'clocks behind': () => setClocksBack(world, walk) }),
       },
       () => world.check(),
     )

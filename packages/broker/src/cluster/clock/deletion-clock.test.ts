@@ -26,7 +26,7 @@ function fixture(peers: { id: number; domain?: string; isLive: boolean; aheadMs:
   const timeOf = async (id: number) => {
     await time.sleep(1)
     const { aheadMs } = peers.find((peer) => peer.id === id)!
-    return aheadMs === null ? null : { timeMs: trueMs() + aheadMs, witnessed: [] }
+    return aheadMs === null ? null : { timeMs: trueMs() + aheadMs, witnessed: [], stepsBackMs: [] }
   }
   const syncs = new SyncQueue(disk, { directories: DIRECTORIES })
   const options = {
@@ -384,6 +384,7 @@ const FILES: [name: string, clock: string | null, uptime: string | null, days: n
   ['a second upgrade adds the time of the rollback, and keeps the downtime before it', stored(0), uptime([-9, -8], [-4, -2]), 5],
   ['periods that are cut off do not count', stored(0), uptime([-9, -8], [-4, 0]).slice(0, -3), 0],
   ['nor do periods that overlap', stored(0), uptime([-9, -2], [-4, 0]), 0],
+  ['steps back may follow the periods', stored(0), uptime([-9, -8], [-4, 0]).replace(/]$/, ',5,77]'), 5],
   ['a period may be empty', stored(0), uptime([-9, -8], [0, 0]), 1],
 ]
 
@@ -436,7 +437,11 @@ test('a follower compares its clock with that of its first leader on another hos
     /closed/,
   )
   const timeMs = trueMs() + 30 * DAY
-  await clock.compareWith(2, async () => ({ timeMs, witnessed: [{ fromMs: timeMs - DAY, toMs: timeMs }] }))
+  await clock.compareWith(2, async () => ({
+    timeMs,
+    witnessed: [{ fromMs: timeMs - DAY, toMs: timeMs }],
+    stepsBackMs: [],
+  }))
   await clock.compareWith(3, unasked)
   assert.deepEqual([clock.wallMs(), ageOf(clock, timeMs - DAY)], [timeMs, DAY])
 })

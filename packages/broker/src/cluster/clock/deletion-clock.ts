@@ -5,10 +5,10 @@
 import { assert } from '@ottla/base'
 import type { Disk, SyncQueue } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import { type AgeEvidence, type Clock, formatIsoTime, type Span, type Timer, type Timers } from '@ottla/base/time'
-import { readTimes, writeTimes } from './clock-files.ts'
-import { decideTimes, type OwnTime, type Times } from './deletion-time.ts'
-import { advanced, united } from './witnessed-time.ts'
+import { type AgeEvidence, type Clock, formatIsoTime, type Timer, type Timers } from '@ottla/base/time'
+import { readTimes, type StoredTimes, writeTimes } from './clock-files.ts'
+import { decideTimes, type OwnTime, type Readings, type Times } from './deletion-time.ts'
+import { advanced, united, type Witness } from './witnessed-time.ts'
 
 const ROUND_INTERVAL_MS = 10_000
 /** A crash loses at most about this much witnessed time. */
@@ -29,15 +29,13 @@ export interface Peer {
   readonly isLive: boolean
 }
 
-/** A broker's answer to DescribeClock. */
-export interface ClockReport {
+/** A broker's answer to DescribeClock. Release 2.0 reports no period. */
+export interface ClockReport extends Witness {
   /**
    * The time that it vouches for. It is not the deletion time, or brokers that restart together would wait for each
    * other.
    */
   readonly timeMs: number
-  /** Empty from a broker of release 2.0. */
-  readonly witnessed: readonly Span[]
 }
 
 export interface DeletionClockOptions {
@@ -61,7 +59,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
   readonly #options: DeletionClockOptions
   readonly #hasStoredTime: boolean
   #own: OwnTime
-  #witnessed: readonly Span[]
+  #witness: Witness
   /** The monotonic time at which the last witnessed period ends. */
   #witnessedAtMs: number
   /**
@@ -89,7 +87,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
     this.#hasStoredTime = stored !== undefined
     this.lastRunMs = stored?.timeMs ?? 0
     this.#own = stored === undefined ? this.#machineTime() : { offsetMs: stored.timeMs - nowMs, jump }
-    this.#witnessed = stored?.witnessed ?? []
+    this.#witness = { witnessed: stored?.witnessed ?? [], stepsBackMs: stored?.stepsBackMs ?? [] }
     this.#witnessedAtMs = nowMs
   }
 
@@ -111,12 +109,12 @@ export class DeletionClock implements Clock, AsyncDisposable {
   evidence(): Required<AgeEvidence> {
     const { deletionMs, stampMs } = this.#decide()
     const isConfirmed = deletionMs === stampMs && this.#peerOffsetsMs.size > 0
-    return { witnessed: this.#witnessed, deletionMs, isConfirmed }
+    return { witnessed: this.#witness.witnessed, deletionMs, isConfirmed }
   }
 
   report(): ClockReport {
     const timeMs = Math.round(this.#decide().own.offsetMs + this.monotonicMs())
-    return { timeMs, witnessed: this.#witnessed }
+    return { timeMs, ...this.#witness }
   }
 
   /**
@@ -164,7 +162,8 @@ export class DeletionClock implements Clock, AsyncDisposable {
   }
 
   #witnessAll(): void {
-    this.#witnessed = [{ fromMs: 0, toMs: this.#decide().stampMs }]
+    const witnessed = [{ fromMs: 0, toMs: this.#decide().stampMs }]
+    this.#witness = { ...this.#witness, witnessed }
   }
 
   #machineTime(): OwnTime {
@@ -187,7 +186,13 @@ export class DeletionClock implements Clock, AsyncDisposable {
     if (report === null) return
     this.#peerOffsetsMs.set(domain, report.timeMs - this.monotonicMs())
     this.#decide()
-    this.#witnessed = united(this.#witnessed, report.witnessed)
+    this.#keep(united(this.#witness, report))
+  }
+
+  /** A new step back is stored in the next round. */
+  #keep(witness: Witness): void {
+    if (witness.stepsBackMs !== this.#witness.stepsBackMs) this.#savedAtMs = Number.NEGATIVE_INFINITY
+    this.#witness = witness
   }
 
   /** Stores the current times, which a write in flight may lack. */
@@ -199,34 +204,47 @@ export class DeletionClock implements Clock, AsyncDisposable {
 
   #save(): void {
     const { directories, syncs } = this.#options
-    const { deletionMs, stampMs, own } = this.#decide()
-    const { jump } = own
-    const nowMs = this.monotonicMs()
-    // The next run vouches for the stored time, so a later time is never taken from a single other broker, which may be
-    // the wrong one.
-    const timeMs = !this.isCorrected ? deletionMs : this.#peerOffsetsMs.size > 1 ? stampMs : this.report().timeMs
-    const wait = jump && { jumpMs: Math.floor(nowMs + jump.offsetMs), lastedMs: Math.floor(nowMs - jump.sinceMs) }
-    this.#savedAtMs = nowMs
-    for (const path of directories.filter((one) => !this.#saving.has(one))) {
-      const written = writeTimes(syncs, { directory: path, timeMs, wait, witnessed: this.#witnessed })
+    const times = this.#timesToStore()
+    this.#savedAtMs = this.monotonicMs()
+    for (const directory of directories.filter((one) => !this.#saving.has(one))) {
       this.#saving.set(
-        path,
-        written.finally(() => this.#saving.delete(path)),
+        directory,
+        writeTimes(syncs, { directory, ...times }).finally(() => this.#saving.delete(directory)),
       )
     }
   }
 
-  #decide(): Times {
-    const { clock, logger } = this.#options
-    const wallMs = clock.wallMs()
+  #timesToStore(): StoredTimes {
+    const { deletionMs, stampMs, own } = this.#decide()
+    const { jump } = own
+    const nowMs = this.monotonicMs()
+    // A step back must be durable before a record is dated after it, so one that is about to happen is stored as done.
+    const soon = decideTimes(own, this.#readings({ inMs: 2 * SAVE_INTERVAL_MS }))
+    if (soon.stampMs < stampMs)
+      return { timeMs: deletionMs, wait: null, ...advanced(this.#witness, { ranMs: 0, nowMs: deletionMs }) }
+    // The next run vouches for the stored time, so a later time is never taken from a single other broker, which may be
+    // the wrong one.
+    const timeMs = !this.isCorrected ? deletionMs : this.#peerOffsetsMs.size > 1 ? stampMs : this.report().timeMs
+    const wait = jump && { jumpMs: Math.floor(nowMs + jump.offsetMs), lastedMs: Math.floor(nowMs - jump.sinceMs) }
+    return { timeMs, wait, ...this.#witness }
+  }
+
+  #readings({ inMs }: { inMs: number }): Readings {
+    const { clock } = this.#options
     const peerOffsetsMs = [...this.#peerOffsetsMs.values()]
-    const monotonicMs = clock.monotonicMs()
-    const times = decideTimes(this.#own, { wallMs, monotonicMs, peerOffsetsMs })
+    return { wallMs: clock.wallMs() + inMs, monotonicMs: clock.monotonicMs() + inMs, peerOffsetsMs }
+  }
+
+  #decide(): Times {
+    const { logger } = this.#options
+    const readings = this.#readings({ inMs: 0 })
+    const { wallMs, monotonicMs } = readings
+    const times = decideTimes(this.#own, readings)
     const { deletionMs, stampMs, own } = times
     assert(deletionMs <= wallMs && wallMs <= stampMs, 'A doubt must only delay deletion')
     this.#own = own
     const ranMs = Math.floor(monotonicMs - this.#witnessedAtMs)
-    this.#witnessed = advanced(this.#witnessed, { ranMs, nowMs: stampMs })
+    this.#keep(advanced(this.#witness, { ranMs, nowMs: stampMs }))
     this.#witnessedAtMs = monotonicMs
     this.#decidesBelowMs = stampMs > wallMs ? Number.POSITIVE_INFINITY : wallMs - STEP_BACK_MS_MAX
     const doubt = stampMs > wallMs ? 'behind' : deletionMs < wallMs ? 'ahead' : null

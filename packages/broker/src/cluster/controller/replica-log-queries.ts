@@ -273,7 +273,8 @@ function stateOf(
   if (error === 'TOPIC_AUTHORIZATION_FAILED') throw new ProtocolError(error)
   // The broker has not seen this leader epoch yet, or is opening or truncating the log, so a retry will soon succeed.
   if (error !== undefined) return error === 'KAFKA_STORAGE_ERROR' ? 'failed' : 'silent'
-  const { offset: endOffset, leaderEpoch, missingCount } = end
+  const { offset: endOffset, leaderEpoch, missingCount, epochs } = end
   const lastEpoch = leaderEpoch < 0 ? null : leaderEpoch
-  return { startOffset: start.offset, endOffset, lastEpoch, ...(missingCount > 0 && { missingCount }) }
+  const details = { ...(missingCount > 0 && { missingCount }), ...(epochs.length > 0 && { epochs }) }
+  return { startOffset: start.offset, endOffset, lastEpoch, ...details }
 }

@@ -14,6 +14,11 @@ const log = (endOffset: number, lastEpoch: number | null = 5, startOffset = 0): 
   return { startOffset, endOffset, lastEpoch }
 }
 const EMPTY = log(0, null)
+/** Has epoch 5 from offset 3 on, and then epoch 6. */
+const continuing = ({ fromOffset }: { fromOffset: number }): ReplicaState => {
+  const epochs = [0, 3, fromOffset].map((startOffset, at) => ({ epoch: 4 + at, startOffset }))
+  return { startOffset: 0, endOffset: 9, lastEpoch: 6, epochs }
+}
 
 /** The log states of brokers 1, 2, …, which are the replicas of the partition in this order. */
 function elected(states: readonly ReplicaState[], fields: Partial<PartitionImage> = {}): number | undefined {
@@ -94,6 +99,17 @@ const RECOVERIES: readonly (readonly [promise: string, states: readonly ReplicaS
     [log(7, 4), log(8, 4), log(9, 5)],
     [2, true],
   ],
+  [
+    'elects a non-candidate with a later epoch that has the last record of the best candidate',
+    [log(8), log(7), continuing({ fromOffset: 8 })],
+    [3, true],
+  ],
+  [
+    'but not one whose later epoch begins before that record',
+    [log(8), log(7), continuing({ fromOffset: 7 })],
+    [1, true],
+  ],
+  ['nor one that has an earlier epoch there', [log(3), log(2), continuing({ fromOffset: 8 })], [1, true]],
   [
     'does not elect a non-candidate that would restore deleted records',
     [log(8, 5, 4), log(8, 5, 4), log(9)],

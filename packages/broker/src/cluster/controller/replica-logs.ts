@@ -22,6 +22,8 @@ export interface ReplicaLog {
   readonly lastEpoch: number | null
   /** The number of offsets between the start and the end whose segments are missing. Default: 0. */
   readonly missingCount?: number
+  /** Where its newest leader epochs begin, in ascending order, if it has several. */
+  readonly epochs?: readonly { readonly epoch: number; readonly startOffset: number }[]
 }
 
 /** `silent`: the replica did not respond in time. `failed`: its log is offline after a disk error. */
@@ -73,12 +75,13 @@ export function recovered(
 }
 
 /**
- * Whether `log` extends `shorter`. A single leader writes all records of an epoch, so if two logs end in the same
- * epoch, one is a prefix of the other.
+ * Whether `log` extends `shorter`. A single leader writes all records of an epoch, so if two logs have a record of the
+ * same epoch at one offset, they are equal up to there.
  */
 function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
   if (log === undefined || log.endOffset <= shorter.endOffset || log.startOffset < shorter.startOffset) return false
-  return shorter.endOffset === 0 || (shorter.lastEpoch !== null && log.lastEpoch === shorter.lastEpoch)
+  const there = log.epochs?.findLast(({ startOffset }) => startOffset < shorter.endOffset)?.epoch
+  return shorter.endOffset === 0 || (shorter.lastEpoch !== null && [log.lastEpoch, there].includes(shorter.lastEpoch))
 }
 
 /**

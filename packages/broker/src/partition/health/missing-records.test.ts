@@ -171,7 +171,8 @@ test("the controller learns how many offsets its own broker's replica lacks", as
   for (const away of [[], [0, 2]]) {
     const { partitions } = await Fixture.without(away)
     const query = { topicId: idOf('T'), topic: 't', index: 0, leaderEpoch: 1, brokerIds: [1], brokerEpochs: [1] }
-    const whole = { startOffset: 0, endOffset: 4, lastEpoch: 0 }
+    const epochs = [0, 4].map((startOffset, epoch) => ({ epoch, startOffset }))
+    const whole = { startOffset: 0, endOffset: 4, lastEpoch: 0, epochs }
     assert.deepEqual(ownReplicaLog(partitions, query), away.length === 0 ? whole : { ...whole, missingCount: 2 })
   }
 })

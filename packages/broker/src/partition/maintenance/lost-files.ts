@@ -7,8 +7,8 @@
  * request waits for it. A log that has grown is checked at every visit, because it is acknowledging records. Idle logs
  * are checked in rotation. The journal files are checked too.
  *
- * If a log has sealed segments, its check costs another `stat`, of its directory. Each segment is checked only if that
- * has changed. The log is also reopened when a missing segment has been put back.
+ * If a log has sealed segments or a transaction index, its check costs another `stat`, of its directory. Each file is
+ * checked only if that has changed. The log is also reopened when a missing segment has been put back.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Job, Timer, Timers } from '@ottla/base/time'
@@ -116,7 +116,7 @@ export class LostFiles implements Disposable {
   }
 
   *#lostSealedFileOf(log: Log): Generator<void, string | null> {
-    if (log.segmentCount === 1) return null
+    if (!log.hasOlderFiles) return null
     try {
       const modifiedNs = this.#options.disk.stat(log.directory)?.modifiedNs ?? 0n
       if (modifiedNs === this.#checkedNs.get(log)) return null
