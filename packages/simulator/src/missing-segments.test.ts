@@ -364,6 +364,18 @@ test('a transaction whose marker is missing is hidden, and is decided when the m
   assert.equal(await one.read(), 'abcdeYZ')
 })
 
+test('a transaction stays aborted when its records return, although its marker was indexed without them', async () => {
+  await using one = await Fixture.start([3])
+  await one.transact()
+  await one.restart([3], () => {
+    one.remove(3, 5)
+    one.removeMatching(3, /(txnindex|snapshot)$/)
+  })
+  await one.restart([3], () => one.putBack(3, 5))
+  assert.equal(await one.read(), 'abcdeY')
+  assert.doesNotMatch(fileNamesIn(one.cluster.disk(3), DIRECTORY).join(), /rescan/)
+})
+
 test('compaction waits for a missing marker, which may commit its transaction', async () => {
   const compacted = { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '10000', 'min.cleanable.dirty.ratio': '0' }
   await using one = await Fixture.start([3], compacted)

@@ -67,6 +67,7 @@ import {
   readRecoveryCheckpoint,
   removeRecoveryCheckpoint,
 } from './recovery-checkpoint.ts'
+import { RescanMarkers } from './rescan-markers.ts'
 
 export interface RecoveryOptions {
   readonly disk: Disk
@@ -160,6 +161,7 @@ class Recovery {
   readonly #expected: ExpectedBatches | null
   /** The names of the segment markers on the disk, with the base offset of the later segment. */
   readonly #markers: Map<string, number>
+  readonly #rescans: RescanMarkers
   #recoveryPoint: number
   /** Whether files were changed, renamed or removed, and are not fsynced yet. */
   #hasUnsyncedChanges = false
@@ -173,6 +175,7 @@ class Recovery {
     const leaderEpochMax = Math.max(expected?.leaderEpochMax ?? -1, derived.leaderEpochs.latestEpoch)
     this.#expected = expected !== null && isReplicated ? { ...expected, leaderEpochMax } : null
     this.#markers = new Map(segmentMarkersIn(names).map((marker) => [segmentMarkerName(marker), marker.to]))
+    this.#rescans = new RescanMarkers(logFiles, names)
     this.#damagedFiles = new DamagedFiles(options)
     this.#segments = segmentOffsetsIn(names).map((base) => Segment.existing(logFiles, base))
   }
@@ -182,6 +185,7 @@ class Recovery {
     while (lostSegment !== null && (this.#segments.at(-1)?.baseOffset ?? -1) > lostSegment)
       await this.#removeLast(lostSegment)
     while (this.#segments.length > 1 && this.#isFirstSegmentObsolete()) await this.#drop(0)
+    await this.#rescans.mark(this.#missing, this.#derived.snapshots)
     let logEndOffset = -1
     if (this.#segments.length > 0) logEndOffset = await this.#readOrScan()
     if (logEndOffset < logStartOffset) {
@@ -200,6 +204,7 @@ class Recovery {
     const isFirstSegmentEntryUnsynced = areSame && !areDurable && this.#isRecreatable(logEndOffset)
     if (!areDurable && !isFirstSegmentEntryUnsynced) await logFiles.syncNames()
     this.#markSegments()
+    this.#rescans.removeObsolete()
     const range = { logStartOffset: this.#startOffset(), logEndOffset }
     return { segments: this.#segments, ...range, missing: this.#missing, undecidedOffset, isFirstSegmentEntryUnsynced }
   }
@@ -290,6 +295,12 @@ class Recovery {
 
   async #readOrScan(): Promise<number> {
     const { cleanShutdown, logger } = this.#options
+    const returned = this.#segments.findIndex(({ baseOffset }) => this.#rescans.hasReturned(baseOffset))
+    if (returned >= 0) {
+      const first = Math.min(returned, (await this.#findStart()).first)
+      await this.#restoreLostAborts(this.#segments[first]!.baseOffset)
+      return this.#scanWithoutCheckpoint(first)
+    }
     if (cleanShutdown) {
       await this.#restoreLostAborts(Infinity)
       const logEndOffset = await this.#readEnd()
