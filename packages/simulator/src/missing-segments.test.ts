@@ -48,24 +48,33 @@ class Fixture implements AsyncDisposable {
   async produce(values: string): Promise<void> {
     const producer = new Producer(this.client)
     for (const value of values) {
-      for (const id of this.image.isr) this.replica(id)?.log.roll()
+      this.#roll()
       await this.cluster.time.until(producer.send('t', { key: value, value }))
     }
     await this.cluster.time.until(producer.close())
   }
 
+  #roll(): void {
+    for (const id of this.image.isr) this.replica(id)?.log.roll()
+  }
+
   /** Aborts X and commits Y. Each record and each marker has a segment: X at 5, Y at 7, and their markers at 6 and 8. */
-  async transact(values = 'XY'): Promise<void> {
+  async transact(values = 'XY', meanwhile = async () => {}): Promise<void> {
     const producer = new Producer(this.client, { transactionalId: 'x' })
-    const { log } = this.replica(this.image.leader)!
     const abort = new Error('abort')
     for (const value of values) {
-      log.roll()
+      this.#roll()
+      const [sent, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       const ending = producer.transaction(async (transaction) => {
         await transaction.send('t', { key: value, value })
-        log.roll()
+        sent.resolve()
+        await mayEnd.promise
         if (value === 'X') throw abort
       })
+      await this.cluster.time.until(sent.promise)
+      await meanwhile()
+      this.#roll()
+      mayEnd.resolve()
       await this.cluster.time.until(ending.catch((error) => assert.equal(error, abort)))
       await this.cluster.time.run(200)
     }
@@ -98,6 +107,14 @@ class Fixture implements AsyncDisposable {
     whileStopped()
     for (const id of ids) await this.cluster.startBroker(id)
     await this.settle()
+  }
+
+  /** Broker 3 leads without this segment, while broker 2, which has it, is down. */
+  async leadWithout(offset: number): Promise<void> {
+    await this.cluster.stopBroker(2)
+    this.remove(3, offset)
+    const leads = () => this.replica(3)?.isLeader === true && this.replica(3)!.log.missing.length > 0
+    await this.cluster.time.untilTrue(leads, 10 * 60_000)
   }
 
   async settle(): Promise<void> {
@@ -408,4 +425,40 @@ test('a follower that copies a gap hides the transaction before it too', async (
   await one.cluster.time.run(2 * NOTICED_MS)
   assert.deepEqual([one.image.leader, one.replica(2)!.lastStableOffset], [2, 9])
   assert.equal(await one.read(), 'abcdeY')
+})
+
+test('a transaction that was given up stays hidden and ended when recovery scans its segment again', async () => {
+  await using one = await Fixture.start([3])
+  await one.transact('XY')
+  await one.restart([3], () => one.remove(3, 6))
+  const [, marker] = /create the empty file "(.*)" there/.exec(one.problem(3)!)!
+  await one.restart([3], () => one.cluster.disk(3).open(`${DIRECTORY}/${marker}`, { create: true }).close())
+  await one.restart([3], () => {
+    one.remove(3, 2)
+    one.removeMatching(3, /3\.snapshot$/)
+  })
+  await one.restart([3], () => one.putBack(3, 2))
+  assert.equal(await one.read(), 'abcdeY')
+})
+
+test('a consumer waits before a transaction whose marker a replica that is down may have', async () => {
+  await using one = await Fixture.start([3, 2])
+  await one.transact('YZ')
+  await one.leadWithout(6)
+  const reading = readValues(one.client, 't', { isolation: 'read_committed' })
+  await one.cluster.time.run(NOTICED_MS)
+  await one.cluster.startBroker(2)
+  assert.equal((await one.cluster.time.until(reading)).join(''), 'abcdeYZ')
+})
+
+test('no upload hides a transaction whose marker a replica that is down may have', async () => {
+  const tiered = { 'remote.storage.enable': 'true', 'local.retention.ms': '30000', 'remote.copy.lag.ms': '20000' }
+  await using one = await Fixture.start([3, 2], tiered, disklessSettings(600_000))
+  await one.transact('Y', () => one.produce('f'))
+  await one.produce('g')
+  await one.leadWithout(7)
+  await one.cluster.time.run(40_000)
+  await one.cluster.startBroker(2)
+  await one.cluster.time.untilTrue(() => (one.replica(3)?.log.logStartOffset ?? 0) > 5)
+  assert.equal(await one.read(), 'abcdeYfg')
 })

@@ -20,7 +20,7 @@ import {
 import { incarnationPath, incarnationsIn } from './files/incarnation-file.ts'
 import { LeaderEpochs } from './files/leader-epochs.ts'
 import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
-import type { OffsetRange } from './files/segment-markers.ts'
+import type { Gap } from './files/segment-markers.ts'
 import type { Journal } from './journal/journal.ts'
 import { removeExpiredProducers } from './producers/log-producers.ts'
 import type { ProducerBudget } from './producers/producer-budget.ts'
@@ -132,9 +132,7 @@ export interface OpenedLog {
   readonly logStartOffset: number
   readonly logEndOffset: number
   /** See `Losses`. Default: none. */
-  readonly missing?: readonly OffsetRange[]
-  /** See `RecoveredLog`. Default: Infinity. */
-  readonly undecidedOffset?: number
+  readonly missing?: readonly Gap[]
   /** Whether the log was opened by recovery, so the files that a clean close writes may be missing. */
   readonly isRecovered: boolean
   /** Whether the directory entry of the first segment may not be durable yet. */

@@ -10,7 +10,7 @@ import { hasCleanedFiles, renameCleanedToSwap, renameSwapToFinal } from './compa
 import type { DelayedRemovals } from './files/delayed-removals.ts'
 import { markUnsyncedDuring } from './files/failed-sync-file.ts'
 import { DELETED_SUFFIX, fileName, LOG_SUFFIX } from './files/file-names.ts'
-import { createMarker, type OffsetRange, removeMarker, segmentMarkerName } from './files/segment-markers.ts'
+import { createMarker, type Gap, removeMarker, segmentMarkerName } from './files/segment-markers.ts'
 import { beginStartMarker, moveStartMarker } from './files/start-marker.ts'
 import type { LogWriter } from './log-writer.ts'
 import type { LogFiles } from './segment/log-files.ts'
@@ -25,9 +25,7 @@ export interface LogSegmentsOptions {
   readonly writer: LogWriter
   readonly settings: LogSettings
   /** See `Losses`. Default: none. */
-  readonly missing?: readonly OffsetRange[] | undefined
-  /** See `RecoveredLog`. Default: Infinity. */
-  readonly undecidedOffset?: number | undefined
+  readonly missing?: readonly Gap[] | undefined
 }
 
 /** The segments to compact, and the log state needed to detect later whether they have changed. */
@@ -38,7 +36,7 @@ export interface CompactionSources {
   readonly truncations: number
 }
 
-const NONE_MISSING: readonly OffsetRange[] = []
+const NONE_MISSING: readonly Gap[] = []
 
 export class LogSegments {
   readonly transactions: TransactionIndexes
@@ -47,8 +45,7 @@ export class LogSegments {
   /** The segments in ascending order. The list is never empty, and the last segment is the active segment. */
   readonly #segments: Segment[]
   readonly #retired: RetiredSegments
-  #missing: readonly OffsetRange[]
-  #undecidedOffset: number
+  #missing: readonly Gap[]
   #changes = 0
   #truncations = 0
   /** The bytes of all segments except the active one. */
@@ -61,7 +58,6 @@ export class LogSegments {
     this.#retired = new RetiredSegments(options.removals)
     this.#segments = segments
     this.#missing = options.missing ?? NONE_MISSING
-    this.#undecidedOffset = options.undecidedOffset ?? Infinity
     this.transactions = new TransactionIndexes(options.logFiles)
     this.#sealedBytes = sealedBytesOf(segments)
     this.active.activate()
@@ -80,7 +76,7 @@ export class LogSegments {
     return this.#segments
   }
   /** See `Losses`. A gap may lie below the log start offset. */
-  get missing(): readonly OffsetRange[] {
+  get missing(): readonly Gap[] {
     return this.#missing
   }
   /** The offset below which segments were deleted. Missing segments do not raise it. */
@@ -141,10 +137,10 @@ export class LogSegments {
   }
 
   /**
-   * Seals the active segment and creates a new one. The next sync round makes both segments durable. The offsets from
-   * `missingFrom` up to the new segment are missing.
+   * Seals the active segment and creates a new one. The next sync round makes both segments durable. With `gap`, the
+   * offsets from its start up to the new segment are missing.
    */
-  roll(baseOffset: number, nowMs: number, { missingFrom = baseOffset } = {}): void {
+  roll(baseOffset: number, nowMs: number, gap?: Omit<Gap, 'to'>): void {
     const { logFiles, writer } = this.#options
     const sealed = this.active
     assert(sealed.writtenBytes === sealed.bytes, 'A segment must be fully written before it is sealed')
@@ -154,12 +150,9 @@ export class LogSegments {
       this.#retire(this.#segments.length - 1)
     } else this.#seal(sealed)
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
-    if (missingFrom < baseOffset) {
-      const joined = this.#missing.find(({ to }) => to === missingFrom)
-      this.#missing = [
-        ...this.#missing.filter((gap) => gap !== joined),
-        { from: joined?.from ?? missingFrom, to: baseOffset },
-      ]
+    if (gap !== undefined) {
+      const joined = this.#missing.find(({ to }) => to === gap.from)
+      this.#missing = [...this.#missing.filter((one) => one !== joined), { ...(joined ?? gap), to: baseOffset }]
     }
     beginStartMarker(logFiles, this.firstOffset)
     writer.afterNextRound(() => this.#mark(this.#indexOf(baseOffset)))
@@ -225,9 +218,7 @@ export class LogSegments {
   /** Indexes the transactions that are open where a gap is about to begin. Throws DiskError. */
   noteUndecided(undecided: readonly AbortedTransaction[]): void {
     const segment = this.#segments.findLast(({ bytes }) => bytes > 0)
-    if (segment === undefined || undecided.length === 0) return
-    for (const transaction of undecided) this.noteAborted(transaction, segment)
-    this.#undecidedOffset = Math.min(this.#undecidedOffset, undecided[0]!.firstOffset)
+    if (segment !== undefined) for (const transaction of undecided) this.noteAborted(transaction, segment)
   }
 
   /** Removes all batches that end at or beyond `offset`, and returns the new end of the log. */
@@ -313,8 +304,7 @@ export class LogSegments {
    * may still return.
    */
   sealedBelow(belowOffset: number): CompactionSources {
-    const isUndecided = this.#missing.some(({ from }) => from > this.#undecidedOffset)
-    const offset = isUndecided ? Math.min(belowOffset, this.#undecidedOffset) : belowOffset
+    const offset = Math.min(belowOffset, ...this.#missing.map(({ undecidedFrom }) => undecidedFrom ?? Infinity))
     const ends = this.#segments.slice(1).map((segment) => segment.baseOffset)
     const count = ends.filter((end) => end <= offset).length
     const sources = this.#segments.slice(0, count).map(({ baseOffset, bytes }, index) => {

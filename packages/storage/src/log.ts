@@ -28,7 +28,7 @@ import {
   isControl,
 } from '@ottla/protocol/records'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
-import type { OffsetRange } from './files/segment-markers.ts'
+import type { Gap } from './files/segment-markers.ts'
 import { JournaledRounds } from './journaled-rounds.ts'
 import { LogChanges } from './log-changes.ts'
 import { CorruptLogError } from './log-errors.ts'
@@ -41,6 +41,7 @@ import { UNSTORED_BYTES_MAX } from './producers/producer-snapshots.ts'
 import { APPEND, type ProducerStates, type SequenceCheck } from './producers/producer-state.ts'
 import { noRecords, type RangeLease, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
+import { withUndecided } from './recovery/lost-indexes.ts'
 import { rangesFrom } from './recovery/missing-segments.ts'
 import { DEFAULT_CHECKPOINT_RULE } from './recovery/recovery-checkpoint.ts'
 import { RecoveryCheckpointer } from './recovery-checkpointer.ts'
@@ -134,8 +135,7 @@ export class Log {
     state.retainsEarlierEpochs = settings.retainsEarlierEpochs
     const producers = new LogProducers(parts, { clock, settings, budget: options.producerBudget })
     const writer = new LogWriter({ disk, directory, timers, syncs, state, settings, leaderEpochs, writeback })
-    const { missing, undecidedOffset } = parts
-    const segments = new LogSegments({ logFiles, removals, settings, writer, missing, undecidedOffset }, parts.segments)
+    const segments = new LogSegments({ logFiles, removals, settings, writer, missing: parts.missing }, parts.segments)
     const tail = new Tail(options.tail)
     if (options.journal?.isOn) {
       const { journal, remembered } = options
@@ -274,7 +274,7 @@ export class Log {
     return this.#segments.all
   }
   /** The offsets whose segments are missing, in ascending order. Reads skip them. */
-  get missing(): readonly OffsetRange[] {
+  get missing(): readonly Gap[] {
     const { missing } = this.#segments
     return missing.length === 0 ? missing : rangesFrom(missing, this.logStartOffset)
   }
@@ -355,8 +355,10 @@ export class Log {
    */
   skipMissing(offset: number): void {
     this.#state.assertUsable()
-    this.#indexAborts(() => this.#segments.noteUndecided(this.producers.endAtGap(this.logEndOffset)))
-    this.#rollAt(offset, this.#clock.wallMs(), { missingFrom: this.logEndOffset })
+    const from = this.logEndOffset
+    const undecided = this.producers.endAtGap(from)
+    this.#indexAborts(() => this.#segments.noteUndecided(undecided))
+    this.#rollAt(offset, this.#clock.wallMs(), withUndecided({ from }, undecided))
   }
 
   /**
@@ -464,7 +466,7 @@ export class Log {
    * Rolls the active segment. The sealed segment, its indexes and the producer snapshot become durable in the
    * background.
    */
-  #rollAt(baseOffset: number, nowMs: number, gap?: { missingFrom: number }): void {
+  #rollAt(baseOffset: number, nowMs: number, gap?: Omit<Gap, 'to'>): void {
     this.#state.isTouched = true
     this.#writer.writeNow()
     this.#state.throwIfFailed()

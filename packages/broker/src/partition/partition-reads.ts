@@ -126,12 +126,17 @@ export class PartitionReads implements ReadObserver {
 
   /**
    * Where a read stops for a gap. A follower must find a gap at the start of a response, which names it. A consumer
-   * finds no marker for a transaction that is hidden before a gap, so that must be the end of its response.
+   * finds no marker for a transaction that is hidden before a gap, so that must be the end of its response. While
+   * another replica may have that marker, a committed consumer waits before the transaction.
    */
   #gapOffset(offset: number, reader: Reader): number {
-    const isAhead = (gap: OffsetRange): boolean =>
-      gap.from > offset || (reader !== 'follower' && gap.to > offset && !this.isLost(gap))
-    return this.#partition.log.missing.find(isAhead)?.from ?? Infinity
+    let endOffset = Infinity
+    for (const gap of this.#partition.log.missing) {
+      const waits = reader !== 'follower' && gap.to > offset && !this.isLost(gap)
+      if (waits || gap.from > offset) endOffset = Math.min(endOffset, gap.from)
+      if (waits && reader === 'committed consumer') endOffset = Math.min(endOffset, gap.undecidedFrom ?? Infinity)
+    }
+    return endOffset
   }
 
   /** The age of the records that a follower has just read from `offset`, or null if they count as new. */

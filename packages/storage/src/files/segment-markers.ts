@@ -17,6 +17,12 @@ export interface OffsetRange {
   readonly to: number
 }
 
+/** Offsets whose segments are missing. */
+export interface Gap extends OffsetRange {
+  /** The first offset of the earlier transactions whose markers may be in the gap, if there are any. */
+  readonly undecidedFrom?: number | undefined
+}
+
 interface DirectoryOfLog {
   readonly disk: Disk
   readonly directory: string

@@ -82,9 +82,25 @@ export class TransactionReplay {
   async undecidedAt(gap: OffsetRange, before: Segment): Promise<AbortedTransaction[]> {
     if (!(await this.#snapshots.loadAt(this.#producers, gap.from))) await this.abortedIn(before)
     this.#next = this.#segments.indexOf(before) + 1
-    const open = this.#producers.endAtGap(gap.from)
-    await this.#snapshots.loadAt(this.#producers, gap.to)
-    const stillOpen = new Set(this.#producers.describedOpen().map(({ currentTxnFirstOffset }) => currentTxnFirstOffset))
-    return open.filter(({ firstOffset }) => !stillOpen.has(firstOffset))
+    return await crossGap(gap, { producers: this.#producers, snapshots: this.#snapshots })
   }
+}
+
+/**
+ * Advances the producers from the start of the gap to its end. Only the snapshot there knows which transactions have
+ * begun or ended in it. Returns those that are no longer open. Rejects with DiskError.
+ */
+export async function crossGap(
+  gap: OffsetRange,
+  { producers, snapshots }: { readonly producers: ProducerStates; readonly snapshots: ProducerSnapshots },
+): Promise<AbortedTransaction[]> {
+  const open = producers.endAtGap(gap.from)
+  await snapshots.loadAt(producers, gap.to)
+  const stillOpen = new Set(producers.describedOpen().map(({ currentTxnFirstOffset }) => currentTxnFirstOffset))
+  return open.filter(({ firstOffset }) => !stillOpen.has(firstOffset))
+}
+
+/** Adds `Gap.undecidedFrom`. The transactions are in the order of their first offsets. */
+export function withUndecided<Range>(gap: Range, [first]: readonly AbortedTransaction[]): Range {
+  return first === undefined ? gap : { ...gap, undecidedFrom: first.firstOffset }
 }

@@ -16,7 +16,7 @@ import {
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
-import { type OffsetRange, segmentMarkersIn } from '../files/segment-markers.ts'
+import { type Gap, type OffsetRange, segmentMarkersIn } from '../files/segment-markers.ts'
 import { markedStartIn } from '../files/start-marker.ts'
 import { LOOKUP_BYTES, scanBatches } from '../segment/batch-scan.ts'
 import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
@@ -75,8 +75,8 @@ export async function findLosses(log: FoundLog): Promise<Losses> {
 }
 
 /** The parts of the ranges that are at or above the offset. */
-export function rangesFrom(ranges: readonly OffsetRange[], offset: number): OffsetRange[] {
-  return ranges.filter(({ to }) => to > offset).map(({ from, to }) => ({ from: Math.max(from, offset), to }))
+export function rangesFrom(ranges: readonly Gap[], offset: number): Gap[] {
+  return ranges.filter(({ to }) => to > offset).map((gap) => ({ ...gap, from: Math.max(gap.from, offset) }))
 }
 
 interface Layout {

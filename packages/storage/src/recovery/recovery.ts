@@ -37,10 +37,17 @@ import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import { syncOrNote } from '../files/failed-sync-file.ts'
-import { CHECKSUMS_SUFFIX, LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import {
+  CHECKSUMS_SUFFIX,
+  fileName,
+  LOG_SUFFIX,
+  segmentOffsetsIn,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../files/file-names.ts'
 import type { LeaderEpochs } from '../files/leader-epochs.ts'
 import {
   createMarker,
+  type Gap,
   type OffsetRange,
   removeMarker,
   segmentMarkerName,
@@ -49,7 +56,7 @@ import {
 import { markedStartIn, moveStartMarker } from '../files/start-marker.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { type ProducerSnapshots, UNSTORED_BYTES_MAX } from '../producers/producer-snapshots.ts'
-import type { ProducerStates } from '../producers/producer-state.ts'
+import { isSnapshot, type ProducerStates } from '../producers/producer-state.ts'
 import { replayProducers } from '../producers/replay-producers.ts'
 import { isFlaggedAsIndexed } from '../segment/header-checksums.ts'
 import type { LogFiles } from '../segment/log-files.ts'
@@ -60,7 +67,7 @@ import { restoreTransactionIndex, type ScannedAborts } from '../segment/transact
 import { CorruptHeaders, type ExpectedBatches } from './corrupt-headers.ts'
 import { DamagedFiles } from './damaged-files.ts'
 import { isMisplaced, isNextBatch, isNextSegment, spansSectors } from './log-end.ts'
-import { TransactionReplay, unindexedOf } from './lost-indexes.ts'
+import { crossGap, TransactionReplay, unindexedOf, withUndecided } from './lost-indexes.ts'
 import {
   isCheckpointOf,
   type RecoveryCheckpoint,
@@ -129,9 +136,7 @@ export interface RecoveredLog {
   readonly logStartOffset: number
   readonly logEndOffset: number
   /** See `Losses`. */
-  readonly missing: readonly OffsetRange[]
-  /** The first offset of a transaction whose marker is missing; Infinity if there is none. */
-  readonly undecidedOffset: number
+  readonly missing: readonly Gap[]
   /** Whether the log is empty, and its segment's directory entry may not be durable before the first sync round. */
   readonly isFirstSegmentEntryUnsynced: boolean
 }
@@ -192,7 +197,7 @@ class Recovery {
       await this.#restartEmpty(logEndOffset)
       logEndOffset = logStartOffset
     }
-    const undecidedOffset = await this.#hideUndecided()
+    const missing = await this.#hideUndecided()
     this.#segments.at(-1)!.estimateCreation()
     await this.#unmarkFrom(this.#segments.at(-1)!.baseOffset + 1)
     this.#markStart()
@@ -206,7 +211,7 @@ class Recovery {
     this.#markSegments()
     this.#rescans.removeObsolete()
     const range = { logStartOffset: this.#startOffset(), logEndOffset }
-    return { segments: this.#segments, ...range, missing: this.#missing, undecidedOffset, isFirstSegmentEntryUnsynced }
+    return { segments: this.#segments, ...range, missing, isFirstSegmentEntryUnsynced }
   }
 
   /** The gaps that recovery has not truncated. */
@@ -319,34 +324,38 @@ class Recovery {
     return this.#scanFrom(start)
   }
 
-  /** Rebuilds the transaction indexes that may be lost. An empty one stands in for the word of `.checksums`. */
+  /**
+   * Rebuilds the transaction indexes that may be lost. An empty one spares the next recovery that work, so it needs no
+   * fsync, and a full disk may refuse it.
+   */
   async #restoreLostAborts(scannedOffset: number): Promise<void> {
     const replay = new TransactionReplay(this.#segments, { ...this.#options, ...this.#derived })
     for (const segment of unindexedOf(this.#segments, { ...this.#options, scannedOffset })) {
       const aborted = await replay.abortedIn(segment)
-      const isKept = isFlaggedAsIndexed(this.#options.disk, segment.path(CHECKSUMS_SUFFIX)) !== false
-      await this.#restoreAborted(segment, { from: segment.baseOffset, aborted, isKept })
+      if (aborted.length > 0) await this.#restoreAborted(segment, { from: segment.baseOffset, aborted })
+      else if (isFlaggedAsIndexed(this.#options.disk, segment.path(CHECKSUMS_SUFFIX)) !== false)
+        createMarker(this.#options.logFiles, fileName(segment.baseOffset, TRANSACTION_INDEX_SUFFIX))
     }
   }
 
   /**
    * Indexes the transactions whose markers are missing, and removes the entries of a gap that has closed. Those of a gap
-   * that an operator has given up stay. Returns `undecidedOffset`.
+   * that an operator has given up stay. Returns the gaps.
    */
-  async #hideUndecided(): Promise<number> {
+  async #hideUndecided(): Promise<Gap[]> {
     const replay = new TransactionReplay(this.#segments, { ...this.#options, ...this.#derived })
     const gaps = new Map(this.#missing.map((gap) => [gap.to, gap]))
-    let undecidedOffset = Infinity
     for (const [index, segment] of this.#segments.entries()) {
       const next = this.#segments[index + 1]?.baseOffset
       const gap = gaps.get(next ?? -1)
       const limits = { endOffset: Infinity, nextSegmentOffset: gap === undefined ? next : 0 }
       await truncateTransactionIndex(this.#options.logFiles, segment.path(TRANSACTION_INDEX_SUFFIX), limits)
       const aborted = gap === undefined ? [] : await replay.undecidedAt(gap, segment)
-      if (aborted.length > 0) await this.#restoreAborted(segment, { from: gap!.from, aborted })
-      undecidedOffset = Math.min(undecidedOffset, aborted[0]?.firstOffset ?? Infinity)
+      if (aborted.length === 0) continue
+      await this.#restoreAborted(segment, { from: gap!.from, aborted })
+      gaps.set(gap!.to, withUndecided(gap!, aborted))
     }
-    return undecidedOffset
+    return [...gaps.values()]
   }
 
   async #findStart(): Promise<ScanStart> {
@@ -451,9 +460,7 @@ class Recovery {
         await this.#truncateBefore(index, logEndOffset)
         break
       }
-      // Only the snapshot knows which transactions have begun or ended in missing segments.
-      if (this.#followsGap(segment, logEndOffset) && !(await snapshots.loadAt(producers, segment.baseOffset)))
-        producers.endAtGap(logEndOffset)
+      if (index > first && segment.baseOffset > logEndOffset) await this.#crossGapBefore(index, logEndOffset)
       if (index > first) await this.#storeProducers(segment.baseOffset)
       const scanned = await this.#scan(segment, index === first ? checkpoint : null)
       if (scanned === 'corrupt header') return this.#scanWithoutCheckpoint(first)
@@ -464,6 +471,15 @@ class Recovery {
     if (logEndOffset < this.#recoveryPoint) return this.#scanAgain(logEndOffset)
     await this.#makeDurable(first, logEndOffset)
     return logEndOffset
+  }
+
+  /** A gap that is not missing was left by a compaction, or an operator has given up its records and markers. */
+  async #crossGapBefore(index: number, from: number): Promise<void> {
+    const segment = this.#segments[index]!
+    const to = segment.baseOffset
+    if (!this.#followsGap(segment, from) && !isSnapshot(this.#derived.snapshots.read(to))) return
+    const aborted = await crossGap({ from, to }, this.#derived)
+    if (aborted.length > 0) await this.#restoreAborted(this.#segments[index - 1]!, { from, aborted })
   }
 
   #continues(segment: Segment, logEndOffset: number): boolean {

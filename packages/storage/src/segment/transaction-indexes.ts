@@ -36,8 +36,6 @@ export interface ScannedAborts {
   /** The offset at which the scan began. */
   readonly from: number
   readonly aborted: readonly AbortedTransaction[]
-  /** Whether the segment gets a file even without entries. */
-  readonly isKept?: boolean
 }
 
 /** The maximum number of entries in memory. */
@@ -211,7 +209,9 @@ export class TransactionIndexes {
   #list(): number[] {
     const { disk, directory } = this.#logFiles
     const names = fileNamesIn(disk, directory)
-    const bases = new Set(segmentOffsetsIn(names, TRANSACTION_INDEX_SUFFIX))
+    // Each segment of an imported log has an empty index, and a fetch must not open them all.
+    const isEmpty = (base: number) => disk.stat(`${directory}/${fileName(base, TRANSACTION_INDEX_SUFFIX)}`)?.size === 0
+    const bases = new Set(segmentOffsetsIn(names, TRANSACTION_INDEX_SUFFIX).filter((base) => !isEmpty(base)))
     for (const base of segmentOffsetsIn(names, CHECKSUMS_SUFFIX)) {
       const path = `${directory}/${fileName(base, CHECKSUMS_SUFFIX)}`
       if (isFlaggedAsIndexed(disk, path)) bases.add(base)
@@ -256,8 +256,8 @@ export async function restoreTransactionIndex(
   path: string,
   read: ScannedAborts & { readonly baseOffset: number },
 ): Promise<DiskFile | null> {
-  const { aborted, isKept = false } = read
-  if (!isKept && aborted.length === 0 && !logFiles.disk.exists(path)) return null
+  const { aborted } = read
+  if (aborted.length === 0 && !logFiles.disk.exists(path)) return null
   const file = logFiles.open(path, { create: true })
   try {
     const retainedBytes = await bytesBefore(file, read)
