@@ -4,6 +4,8 @@ import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { fileName, fileNamesIn } from '../files/file-names.ts'
 import type { Log } from '../log.ts'
 import type { LogOptions } from '../log-opening.ts'
+import { copySegment } from '../remote/segment-object.ts'
+import { compacted, keyedBatch } from '../testing/compaction-fixture.ts'
 import { DIRECTORY, LogFixture } from '../testing/log-fixture.ts'
 import { batchesAt } from '../testing/segment-files.ts'
 
@@ -175,4 +177,40 @@ test('a segment that returns into a gap without a snapshot is scanned once', asy
   assert.deepEqual([await one.hidden(), one.names(/rescan/)], ['', ['.ottla_rescan_1_2']])
   await one.reopen(() => one.putBack(1))
   assert.deepEqual([await one.hidden(), one.names(/rescan/)], ['1-2', []])
+})
+
+test('compaction and uploads wait for a lost index, and a compacted segment shows the loss of its own', async () => {
+  const one = await TransactionLog.of('')
+  const fields = { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true }
+  one.log.append(keyedBatch([{ key: 'k', value: 'v' }], fields), 0, { leaderEpoch: 0, appendTimeMs: 1 })
+  await one.write(' a -')
+  one.log.committed(3)
+  const upload = (offset: number) =>
+    one.log.usingSegment(offset, async (segment, logFiles) => {
+      const end = { endOffset: 2, isPartial: false, nowMs: 1, uploadedState: async () => null }
+      using copy = await copySegment(segment, { logFiles, abortedLater: [], merged: null, ...end })
+      return copy.sizes.aborted
+    })
+  // The first compaction removes the aborted record, and the second would remove its entry.
+  for (const [offset, hidden, bytes] of [
+    [1, '0-1', 34],
+    [0, '', 0],
+  ] as const) {
+    one.remove(/txnindex$/)
+    await assert.rejects(one.finished(upload(offset)), { code: 'ENOENT' })
+    assert.equal((await compacted(one.log, one)).kind, 'overtaken')
+    await one.reopen()
+    one.log.committed(3)
+    assert.deepEqual([await one.hidden(), await one.finished(upload(offset))], [hidden, bytes])
+    assert.equal((await compacted(one.log, one)).kind, 'compacted')
+  }
+})
+
+test('a compaction that leaves no aborted transaction loses no index', async () => {
+  const one = await TransactionLog.of('1a 1A -')
+  one.log.committed(5)
+  for (let pass = 0; pass < 2; pass++) assert.equal((await compacted(one.log, one)).kind, 'compacted')
+  assert.deepEqual([await one.hidden(), one.names(/txnindex$/)], ['', []])
+  await one.reopen()
+  assert.deepEqual([one.names(/txnindex$/), [...one.log.removedFiles()]], [[], [null, null]])
 })

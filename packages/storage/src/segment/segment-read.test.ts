@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { fileName } from '../files/file-names.ts'
 import type { Log } from '../log.ts'
-import { LogFixture } from '../testing/log-fixture.ts'
+import { DIRECTORY, LogFixture, testBatch } from '../testing/log-fixture.ts'
+import { batchesAt } from '../testing/segment-files.ts'
 import { Segment } from './segment.ts'
 
 const MEGABYTE = 1_000_000
@@ -73,4 +75,25 @@ test('an idle segment frees its cached read positions', async () => {
   assert.equal(segment.readEnds, null)
   assert.equal((await readAt(fixture, log, 0))[0], 0)
   await fixture.finished(log[Symbol.asyncDispose]())
+})
+
+test('a read in a gap checks the batch before it, whose corrupt last offset may have made the gap', async () => {
+  for (const isLastOfSegment of [false, true]) {
+    const fixture = new LogFixture()
+    const log = await fixture.finished(fixture.open())
+    fixture.append(log)
+    fixture.append(log, { count: 4 })
+    if (isLastOfSegment) log.roll()
+    log.appendAsFollower(batchesAt(7), 0)
+    await fixture.finished(log.whenSynced())
+    forgetTails(fixture)
+    assert.equal((await readAt(fixture, log, 6))[0], 7)
+    const file = fixture.disk.open(`${DIRECTORY}/${fileName(0, '.log')}`)
+    const lastOffsetDeltaEnd = 27
+    file.write(Buffer.of(1), testBatch().length + lastOffsetDeltaEnd - 1)
+    file.close()
+    await assert.rejects(readAt(fixture, log, 3), /its CRC is wrong \(it may have any offset before/)
+    assert.equal((await readAt(fixture, log, 7))[0], 7)
+    await fixture.finished(log[Symbol.asyncDispose]())
+  }
 })
