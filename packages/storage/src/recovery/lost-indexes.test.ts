@@ -155,7 +155,7 @@ test('the loss of an index shows after an upgrade, later appends and a truncatio
   await one.finished(one.log.changes.truncateTo(3))
   one.remove(/txnindex$/)
   await assert.rejects(one.hidden(), { code: 'ENOENT' })
-  assert.deepEqual([...one.log.removedFiles()], [pathOf(0, '.txnindex')])
+  assert.deepEqual([one.log.segmentCount, ...one.log.removedFiles()], [1, pathOf(0, '.txnindex')])
   await one.reopen()
   assert.equal(await one.hidden(), '0-1')
 })

@@ -482,3 +482,13 @@ test('DescribeClock carries a whole report', () => {
   const codec = DescribeClock.response.at(0)
   assert.partialDeepStrictEqual(decode(codec, encode(codec, { errorCode: 0, ...report })), report)
 })
+
+test('a step back is stored shortly before it is taken, so that a crash cannot bring back the later periods', async () => {
+  const { time, started, open } = fixture()
+  const clock = await started()
+  time.jumpWall(-8 * DAY)
+  await time.run(55 * MINUTE)
+  assert.deepEqual([open().report().stepsBackMs.length, open().isCorrected], [0, true])
+  await time.run(5 * MINUTE - ROUND_MS)
+  assert.deepEqual([open().report().stepsBackMs.length, open().isCorrected, clock.isCorrected], [1, false, true])
+})
