@@ -1,13 +1,16 @@
 /**
- * Parses and writes JSON like the built-in functions, but keeps the digits of integers beyond 2^53, as bigints. A
- * reviver or a replacer makes those functions several times slower, so only a value with such an integer gets one.
+ * Parses and writes JSON like the built-in functions, but keeps the digits of integers beyond 2^53, as bigints. A number
+ * of that size is written with an exponent, so that it stays a number. A reviver or a replacer makes those functions
+ * several times slower, so only a value with such an integer gets one.
  */
 
 /** The shortest integers beyond 2^53 have this many digits. */
 const LONG_DIGITS = /\d{16}/
+const LONG_NUMBER = /(?:^|[:,[])-?\d{16}/
 const INTEGER = /^-?\d+$/
 /** The search for large numbers ends at this depth, because `JSON.parse` accepts values that would overflow the stack. */
 const DEPTH_MAX = 100
+const { rawJSON } = JSON as JSON & { rawJSON(text: string): unknown }
 
 export function parseJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
@@ -19,7 +22,8 @@ export function stringifyJson(value: unknown): string | undefined {
   // Many applications define this method, with which the built-in function would write strings.
   if ('toJSON' in BigInt.prototype) return JSON.stringify(value, toDigits)
   try {
-    return JSON.stringify(value)
+    const text = JSON.stringify(value)
+    return LONG_NUMBER.test(text) ? JSON.stringify(value, toDigits) : text
   } catch {
     // If the cause is not a bigint, this throws the same error.
     return JSON.stringify(value, toDigits)
@@ -45,6 +49,6 @@ function toBigInt(_name: string, value: unknown, { source = '' }: { source?: str
 function toDigits(this: Record<string, unknown>, name: string, value: unknown): unknown {
   // `value` shows only the result of `BigInt.prototype.toJSON`.
   const original = typeof value !== 'bigint' && 'toJSON' in BigInt.prototype ? this[name] : value
-  if (typeof original !== 'bigint') return value
-  return (JSON as JSON & { rawJSON(text: string): unknown }).rawJSON(`${original}`)
+  if (typeof original === 'bigint') return rawJSON(`${original}`)
+  return Number.isInteger(value) && !Number.isSafeInteger(value) ? rawJSON((value as number).toExponential()) : value
 }

@@ -68,7 +68,7 @@ const text: Format<string> = { encode: (value) => value, decode: (value) => UTF8
 
 /**
  * JSON. With a schema, a value is sent only if a reader will accept it, and without the fields that the schema strips.
- * Without a schema, the type is not checked. A Map, a Set, NaN and Infinity are rejected, because JSON would lose them.
+ * Without a schema, the type is not checked. What JSON would lose, such as a Map, an Error or NaN, is rejected.
  * The schema must validate synchronously.
  */
 function json<T = unknown>(): Format<T>
@@ -90,11 +90,12 @@ function json(schema?: StandardSchema): Format<unknown> {
  * - `formats.text` is UTF-8.
  * - `formats.bytes` leaves the bytes as they are.
  *
- * `formats.json` rejects a `Map`, a `Set`, `NaN` and `Infinity`, and a value whose JSON the schema would reject. It omits the fields that
+ * `formats.json` rejects what JSON would lose, such as a `Map`, an `Error`, a `Blob`, `NaN`, or `undefined` in an array, and a value whose
+ * JSON the schema would reject. An object with `toJSON`, such as a `Date`, is read as that method's result. The format omits the fields that
  * the schema strips, unless the schema's output contains a function or an instance of a class, which may depend on them.
  *
  * It reads an integer beyond 2^53 as a `bigint`, and writes a `bigint` as its digits. It reads smaller integers as numbers, and so a number
- * with a fraction or an exponent, which keeps a double's precision.
+ * with a fraction or an exponent, which keeps a double's precision. It writes a `number` beyond 2^53 with an exponent.
  */
 export const formats = { bytes, text, json, exactJson: json } as const
 

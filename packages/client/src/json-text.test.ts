@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dateOf, msOfDate } from '@ottla/base/time'
+import { parseJson } from './exact-json.ts'
 import { jsonText } from './json-text.ts'
 
 type User = { id: number; first?: string; friends?: User[] }
@@ -49,5 +50,61 @@ test('a value that JSON would lose is rejected with its path', () => {
   assert.equal(
     jsonText({ a: null, b: {}, c: undefined, d: dateOf(0) }, null),
     '{"a":null,"b":{},"d":"1970-01-01T00:00:00.000Z"}',
+  )
+})
+
+test('an object whose content JSON omits is rejected with a remedy, whatever else the value has', () => {
+  class Money {
+    readonly #cents = 5
+    get cents(): number {
+      return this.#cents
+    }
+  }
+  const objects = [
+    new Headers({ a: '1' }),
+    new URLSearchParams('a=1'),
+    new Blob(['x']),
+    /a/,
+    new WeakMap(),
+    new Money(),
+  ]
+  const errors = [new Error('declined'), Object.assign(new TypeError('declined'), { code: 402 }), new DOMException('')]
+  const others = [
+    new ArrayBuffer(3),
+    new Uint8Array(1),
+    [1].values(),
+    { toJSON: () => new Set() },
+    Symbol('a'),
+    () => 1,
+  ]
+  for (const lost of [...objects, ...errors, ...others])
+    assert.throws(() => jsonText({ a: { b: lost } }, null), /^TypeError: Cannot encode a\.b as JSON: it is .+; \w+/)
+  assert.throws(() => jsonText([1, undefined], null), /Cannot encode 1 as JSON: it is undefined; write null/)
+  assert.throws(() => jsonText(new Error('declined'), null), /Cannot encode the value as JSON/)
+})
+
+test('instances, empty objects and objects with their own JSON form are written', () => {
+  class Order {
+    readonly id = 1
+    readonly print = (): void => {}
+    get next(): number {
+      return this.id + 1
+    }
+  }
+  const value = [new Order(), new (class {})(), Object.create(null), new URL('urn:a'), Object('s'), Buffer.alloc(0)]
+  assert.equal(jsonText(value, null), '[{"id":1},{},{},"urn:a","s",{"type":"Buffer","data":[]}]')
+})
+
+test('a number beyond 2^53 is read as that number, and a bigint as that bigint', () => {
+  const numbers = [1_799_458_890_389 * 1e6, 1.5e16, 2 ** 53, -(2 ** 60), 1e21, Number.MAX_SAFE_INTEGER, 0.1 + 0.2]
+  for (const n of numbers) {
+    for (const value of [n, [n], [0, n], { n }, { n, id: 2n ** 60n }]) {
+      assert.deepEqual(parseJson(jsonText(value, null)), value)
+      assert.deepEqual(parseJson(jsonText(value, (same) => same)), value)
+    }
+  }
+  assert.equal(
+    jsonText([Number.MAX_SAFE_INTEGER, 2n ** 53n, 1.5e16], null),
+    '[9007199254740991,9007199254740992,1.5e+16]',
   )
 })

@@ -20,6 +20,12 @@ interface Unused {
   readonly path: string
 }
 
+interface Loss {
+  readonly path: readonly (string | number)[]
+  /** What the value is, and the remedy. */
+  readonly kind: string
+}
+
 /** Throws TypeError if JSON cannot represent the value, and the error of `validate`. */
 export function jsonText(value: unknown, validate: Validate | null): string {
   let text = stringifyJson(value)
@@ -28,9 +34,9 @@ export function jsonText(value: unknown, validate: Validate | null): string {
     validate(value)
     text = withoutStripped(text, validate)
   }
-  // JSON.stringify writes `null` or `{}` in place of a value that it cannot represent.
-  if (text.includes('null') || text.includes('{}')) checkNothingIsLost(value, JSON.parse(text), 'the value')
-  return text
+  const loss = lossIn(value, validate === null ? undefined : JSON.parse(text), '')
+  if (loss === null) return text
+  throw new TypeError(`Cannot encode ${loss.path.join('.') || 'the value'} as JSON: it is ${loss.kind}`)
 }
 
 /**
@@ -102,10 +108,7 @@ function isComparable(value: unknown, seen: Set<object>): boolean {
   seen.add(value)
   if (Array.isArray(value) || util.types.isMap(value) || util.types.isSet(value))
     return Array.from(value as Iterable<unknown>).every((one) => isComparable(one, seen))
-  // The prototype is not compared with Object.prototype, because the object may come from another realm.
-  const prototype: unknown = Object.getPrototypeOf(value)
-  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
-  return isPlain && Object.values(value).every((one) => isComparable(one, seen))
+  return isPlain(value) && Object.values(value).every((one) => isComparable(one, seen))
 }
 
 /** Returns the paths of the unused fields whose values the schema reads. */
@@ -152,26 +155,57 @@ function agrees(expected: unknown, actual: unknown, again: unknown): boolean {
   return Object.keys({ ...expected, ...actual }).every((name) => agrees(expected[name], actual[name], again[name]))
 }
 
-function checkNothingIsLost(value: unknown, written: unknown, path: string): void {
-  if (isObject(value) && typeof value['toJSON'] === 'function' && !util.types.isDate(value)) return
-  const lost = lostKind(value, written)
-  if (lost !== null) throw new TypeError(`Cannot encode ${path} as JSON: it is ${lost}`)
-  if (!isObject(value) || !isObject(written)) return
-  for (const name of Object.keys(written)) {
-    const inner = written[name]
-    if (typeof inner === 'object')
-      checkNothingIsLost(value[name], inner, path === 'the value' ? name : `${path}.${name}`)
+/**
+ * Finds a part of the value that JSON.stringify omits or replaces. With `written`, the fields that it lacks are
+ * skipped, because the schema has accepted their absence.
+ */
+function lossIn(given: unknown, written: unknown, name: string | number): Loss | null {
+  if (!isObject(given)) return lostScalar(given, name)
+  const toJson = given['toJSON']
+  if (toJson !== undefined && util.types.isDate(given))
+    return Number.isNaN(given.getTime()) ? { path: [], kind: 'an invalid Date; write null' } : null
+  const value: unknown = typeof toJson === 'function' ? toJson.call(given, String(name)) : given
+  if (!isObject(value)) return lostScalar(value, name)
+  const isArray = Array.isArray(value)
+  const kind = isArray || Object.getPrototypeOf(value) === Object.prototype ? null : lostKind(value)
+  if (kind !== null) return { path: [], kind }
+  for (const key of isArray ? value.keys() : Object.keys(value)) {
+    const item = value[key]
+    // The methods of a class are no data, even if they are arrow functions.
+    if (typeof item === 'function' && !isArray && !isPlain(value)) continue
+    if (isObject(written) && !Object.hasOwn(written, key)) continue
+    const loss = lossIn(item, (written as Fields | undefined)?.[key], key)
+    if (loss !== null) return { path: [key, ...loss.path], kind: loss.kind }
   }
+  return null
 }
 
-function lostKind(value: unknown, written: unknown): string | null {
-  if (typeof value === 'number') return written === null ? `${value}, which would be read as null` : null
-  if (!isObject(value)) return null
-  const { isDate, isMap, isSet, isPromise } = util.types
-  if (isDate(value)) return written === null ? 'an invalid Date' : null
-  if (isMap(value)) return 'a Map; convert it with Object.fromEntries'
-  if (isSet(value)) return 'a Set; convert it with Array.from'
-  return isPromise(value) ? 'a promise; await it' : null
+/** The name of an array's item is a number. */
+function lostScalar(value: unknown, name: string | number): Loss | null {
+  const type = typeof value
+  if (type === 'number' && !Number.isFinite(value)) return { path: [], kind: `${value}; write null or a string` }
+  if (type === 'undefined' && typeof name === 'number') return { path: [], kind: 'undefined; write null' }
+  return type === 'function' || type === 'symbol' ? { path: [], kind: `a ${type}; omit it, or write a value` } : null
+}
+
+/** Describes an object whose content is not in its enumerable fields. */
+function lostKind(value: Fields): string | null {
+  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1)
+  if (util.types.isMap(value)) return 'a Map; convert it with Object.fromEntries'
+  if (util.types.isSet(value)) return 'a Set; convert it with Array.from'
+  if (tag === 'Promise') return 'a promise; await it'
+  if (tag === 'Error' || value instanceof Error) return 'an Error; copy the fields that you need, such as its message'
+  if (ArrayBuffer.isView(value) || tag.endsWith('ArrayBuffer')) return `binary (${tag}); encode it as base64`
+  if (Object.keys(value).length > 0 || ['String', 'Number', 'Boolean'].includes(tag)) return null
+  const accessors = Object.values(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value) ?? {}))
+  if (tag === 'Object' && (isPlain(value) || accessors.every(({ get }) => get === undefined))) return null
+  return `an instance of ${value.constructor?.name || tag}, which would be stored as {}; convert it to a plain object or a string`
+}
+
+/** The prototype is not compared with Object.prototype, because the object may come from another realm. */
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
 function isObject(value: unknown): value is Fields {
