@@ -5,18 +5,20 @@
 import { nearest } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { listTopics } from '@ottla/client/admin'
+import type { Shape } from './columns/shape.ts'
 import { Database } from './database.ts'
 import { PrivateDirectory } from './files.ts'
-import { identifier, literal } from './query/sql-text.ts'
+import { identifier, literal, withTextCasts } from './query/sql-text.ts'
 import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
 import { checkTextOrder, type ReadText, TextOrderError } from './text-order.ts'
-import { type Notice, type TopicSnapshot, VIEWS } from './topic-snapshot.ts'
+import type { TextField } from './text-types.ts'
+import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
   heldBackNotices,
   hiddenTopicNotices,
   resolveTopic,
-  type Times,
+  type Texts,
   type TopicReference,
   type TopicState,
   TopicTables,
@@ -34,6 +36,12 @@ export interface SessionOptions extends Omit<TopicTablesOptions, 'directory'> {
   readonly narrows: boolean
 }
 
+interface RunOptions {
+  readonly signal: AbortSignal
+  /** Whether the caller writes the result to a file that has types. */
+  readonly isExport?: boolean
+}
+
 /** The output of a statement: a result set for a query, otherwise text to display, such as an EXPLAIN plan. */
 export type Outcome = QueryResult | string
 
@@ -43,8 +51,11 @@ interface Execution {
   readonly references: readonly TopicReference[]
   readonly states: ReadonlyMap<string, TopicState>
   readonly narrows: boolean
-  /** Whether JSON strings may be read as times. */
-  readonly typesTimes: boolean
+  /** Whether a field of JSON strings may get a type. */
+  readonly isTyped: (field: TextField) => boolean
+  /** The statement's text, to which a later attempt may add casts. */
+  readonly sql: string
+  readonly isExport: boolean
   readonly signal: AbortSignal
 }
 
@@ -53,14 +64,8 @@ interface Bound {
   readonly views: readonly string[]
   readonly notices: readonly Notice[]
   readonly isPartial: boolean
-  /** Whether a JSON string is read as a time. */
-  readonly hasTimes: boolean
-}
-
-/** The view of a topic that a statement names. */
-interface NamedView extends TopicReference {
-  readonly snapshot: TopicSnapshot
-  readonly times: Times
+  /** The fields of JSON strings that are read as times or numbers. */
+  readonly typed: Texts['typed']
 }
 
 const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
@@ -106,7 +111,7 @@ export class SqlSession implements Disposable {
   }
 
   /** Runs one statement. The session remains usable after an error or an interruption. */
-  async run(sql: string, { signal }: { readonly signal: AbortSignal }): Promise<Outcome> {
+  async run(sql: string, { signal, isExport = false }: RunOptions): Promise<Outcome> {
     await this.#database.rows(`drop table if exists ${RESULT_TABLE}`)
     const topics = (await listTopics(this.#client, { signal })).map(({ name }) => name)
     try {
@@ -119,10 +124,19 @@ export class SqlSession implements Disposable {
         if (!states.has(topic)) states.set(topic, await this.#tables.stateOf(topic, { signal }))
       }
       const narrows = this.#options.narrows && !this.#usesDefinitions(statement)
-      const outcome =
-        states.size === 0
-          ? await this.#execute(statement, signal)
-          : await this.#executeOnTopics({ statement, topics, references, states, narrows, typesTimes: true, signal })
+      const isTyped = () => true
+      const execution = {
+        statement,
+        sql: statement.sql,
+        topics,
+        references,
+        states,
+        narrows,
+        isTyped,
+        isExport,
+        signal,
+      }
+      const outcome = await (states.size === 0 ? this.#execute(execution) : this.#executeOnTopics(execution))
       if (statement.definedName !== null) this.#definitions.set(statement.definedName, statement)
       return outcome ?? (await QueryResult.open(this.#database))
     } catch (error) {
@@ -153,8 +167,30 @@ export class SqlSession implements Disposable {
     return mentioned
   }
 
+  /** If every attempt fails, the error to report is the first, which DuckDB gives on a file, unless one names a field. */
   async #executeOnTopics(execution: Execution): Promise<string | null> {
-    const { statement, signal } = execution
+    const first = await this.#attempt(execution)
+    if (!('error' in first)) return first.outcome
+    const attempts = laterAttempts(execution, first)
+    if (first.isPartial) return await this.#executeOnTopics(attempts[0]!)
+    let refusal: Error | null = null
+    for (const attempt of attempts) {
+      try {
+        const later = await this.#attempt(attempt)
+        if (!('error' in later)) return later.outcome
+      } catch (error) {
+        if (!(error instanceof TextOrderError)) throw error
+        refusal ??= error
+      }
+    }
+    throw refusal ?? withCastAdvice(first, execution.statement)
+  }
+
+  /** Resolves with the error if other types of the columns may avoid it. */
+  async #attempt(
+    execution: Execution,
+  ): Promise<{ readonly outcome: string | null } | (Bound & { readonly error: Error })> {
+    const { statement } = execution
     const database = this.#database
     let bound: Bound | null = null
     await database.rows('begin')
@@ -166,18 +202,15 @@ export class SqlSession implements Disposable {
         bound = null
         throw new Error([...new Set(losses.map(({ text }) => text)), MISSING_ADVICE].join('\n'))
       }
-      const outcome = await this.#execute(statement, signal)
+      const outcome = await this.#execute(execution)
       await database.rows(`${bound.views.map((view) => `drop view if exists ${view};`).join(' ')} commit`)
-      return outcome
+      return { outcome }
     } catch (error) {
       await database.rows('rollback')
-      const next = bound === null ? null : nextAttempt(execution, { bound, error: error as Error })
-      if (next === null) throw error
-      bound = null
-      return await this.#executeOnTopics(next).catch((later) => {
-        // Reading times as text is the last resort, so the error to report is the one that DuckDB gives on a file.
-        throw !next.typesTimes && !signal.aborted && !(later instanceof TextOrderError) ? error : later
-      })
+      if (bound === null || !isTypeError(error as Error)) throw error
+      const failure = { ...bound, error: error as Error }
+      if (laterAttempts(execution, bound).length > 0) bound = null
+      return failure
     } finally {
       for (const text of new Set(bound?.notices.map((notice) => notice.text))) this.#options.onNotice(text)
     }
@@ -188,45 +221,41 @@ export class SqlSession implements Disposable {
     const narrowing = execution.narrows ? await statement.narrowing() : null
     const projection = execution.narrows ? await statement.projection() : 'all'
     const reading = { ...execution, narrowing, projection } as const
-    const views = new Map<string, NamedView>()
+    const views = new Map<string, string>()
     const notices = references.flatMap((one) => [...hiddenTopicNotices(one, topics), ...heldBackNotices(one, reading)])
     const operands = this.#usesDefinitions(statement) ? 'all' : statement.operands
-    const timeReading = { ...reading, database: this.#database, operands } as const
+    const textReading = { ...reading, database: this.#database, operands } as const
     const noticeOptions = { database: this.#database, columns: projection, isStrict: this.#options.isStrict } as const
     const bindings = await this.#tables.bind(references, reading)
-    const texts: ReadText[] = []
+    const typed: Texts['typed'][number][] = []
+    const untyped: ReadText[] = []
     for (const binding of bindings) {
       const { references: group, snapshot } = binding
-      const times = await this.#tables.timesOf(binding, timeReading)
-      texts.push(...times.texts)
+      const texts = await this.#tables.textsOf(binding, textReading)
+      typed.push(...texts.typed)
+      untyped.push(...texts.untyped)
       for (const reference of group) {
         const { topic, view, schema, name } = reference
         const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
-        const other = views.get(qualified)?.topic
+        const other = views.get(qualified)
         if (other === topic) continue
         if (other !== undefined)
           throw new Error(`One statement cannot read both "${other}" and "${topic}": SQL ignores case`)
-        views.set(qualified, { ...reference, snapshot, times })
+        views.set(qualified, topic)
         await this.#database.rows(`create schema if not exists memory.${identifier(schema)}`)
+        await this.#database.rows(`create or replace view ${qualified} as ${snapshot.sql(view, texts.types)}`)
         notices.push(...(await snapshot.notices(view, noticeOptions)))
       }
     }
-    const define = async (sqlOf: (view: NamedView) => string): Promise<void> => {
-      for (const [name, view] of views) await this.#database.rows(`create or replace view ${name} as ${sqlOf(view)}`)
+    if (statement.readsRows && untyped.length > 0) {
+      const comparisonsOf = await statement.comparisons(this.#withDefinitions(statement))
+      await checkTextOrder(untyped, { ...textReading, comparisonsOf })
     }
-    const mark = (fields: readonly ReadText[]) => define((view) => markedSql(view, fields))
-    if (statement.readsRows) await checkTextOrder(texts, { ...timeReading, mark })
-    await define(({ snapshot, view, times }) => snapshot.sql(view, times.types))
-    return {
-      views: [...views.keys()],
-      notices,
-      isPartial: bindings.some(({ isPartial }) => isPartial),
-      hasTimes: views.values().some(({ times }) => times.types.size > 0),
-    }
+    return { views: [...views.keys()], notices, isPartial: bindings.some(({ isPartial }) => isPartial), typed }
   }
 
   /** Executes the statement. Resolves with null if its result was stored in RESULT_TABLE. */
-  async #execute({ sql, isQuery, outline }: Statement, signal: AbortSignal): Promise<string | null> {
+  async #execute({ sql, statement: { isQuery, outline }, signal }: Execution): Promise<string | null> {
     if (isQuery) {
       await this.#database.run(`create temp table ${RESULT_TABLE} as from (\n${sql}\n)`, { signal }).catch((error) => {
         // The line number is adjusted because the wrapper adds a line before the user's SQL.
@@ -250,20 +279,46 @@ export class SqlSession implements Disposable {
   }
 }
 
-function markedSql({ topic, view, snapshot, times }: NamedView, fields: readonly ReadText[]): string {
-  const paths = fields.filter((field) => field.topic === topic).map(({ path }) => path)
-  return view === 'topics' || view === 'latest'
-    ? snapshot.markedSql(paths, times.types)
-    : snapshot.sql(view, times.types)
+/** Returns how to run a statement again that failed because of the types of its columns. */
+function laterAttempts(execution: Execution, { isPartial, typed }: Bound): Execution[] {
+  // The statement may need a nested field or type that occurs only in the skipped records.
+  if (isPartial) return [{ ...execution, narrows: false }]
+  const { statement, isExport } = execution
+  const [isNumber, isTime] = [isOfKind('number'), isOfKind('time')]
+  const numbers = typed.filter(isNumber)
+  const textual = numbers.filter(({ name }) => withTextCasts(statement.sql, [name]) !== statement.sql)
+  // Only a whole number is sure to have its original text.
+  const sql = withTextCasts(
+    statement.sql,
+    textual.flatMap(({ name, type }) => (/^BIGINT|,0\)/.test(type) ? name : [])),
+  )
+  // It may use numbers or times as text, as LIKE does. The numbers of a copy keep their type, or it would order them
+  // as text later.
+  const asText = numbers.length > 0 && !isExport && !statement.isCopy
+  const attempts: (Partial<Execution> | false)[] = [
+    asText && textual.length > 0 && { isTyped: (field) => !textual.some(({ path }) => path === field.path) },
+    sql !== statement.sql && { sql },
+    typed.some(isTime) && { isTyped: isNumber, sql },
+    asText && { isTyped: isTime },
+    asText && typed.some(isTime) && { isTyped: () => false },
+  ]
+  return attempts.flatMap((changes) => (changes ? { ...execution, ...changes } : []))
 }
 
-/** Returns how to run a statement again that failed because of the types of its columns, or null. */
-function nextAttempt(execution: Execution, { bound, error }: { bound: Bound; error: Error }): Execution | null {
-  if (!/^(Binder|Conversion) Error/.test(error.message)) return null
-  // The statement may need a nested field or type that occurs only in the skipped records.
-  if (bound.isPartial) return { ...execution, narrows: false }
-  // It may use a time as text, as LIKE does.
-  return bound.hasTimes ? { ...execution, typesTimes: false } : null
+function isOfKind(kind: Shape['firstText']): (field: TextField) => boolean {
+  return ({ shape }) => shape.firstText === kind
+}
+
+function isTypeError(error: Error): boolean {
+  return /^(Binder|Conversion) Error/.test(error.message)
+}
+
+function withCastAdvice({ error, typed }: Bound & { error: Error }, { tokens }: Statement): Error {
+  const names = new Set(tokens.map(({ text }) => text.toLowerCase()))
+  const field = typed.find(({ name, shape }) => shape.firstText === 'number' && names.has(name.toLowerCase()))
+  if (field === undefined || !/\b(BIGINT|INT64|DECIMAL|DOUBLE)\b/.test(error.message)) return error
+  const advice = `Strings that are all numbers are read as numbers, and '' as NULL. For text, add a cast`
+  return new Error(`${error.message}\n${advice}, as in ${identifier(field.name)}::varchar`)
 }
 
 function listingOf(topics: readonly string[]): string {

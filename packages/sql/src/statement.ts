@@ -3,6 +3,7 @@
  * conditions.
  */
 import type { Database } from './database.ts'
+import { type Comparison, comparisonsIn, writtenComparisons } from './query/comparisons.ts'
 import { type Narrowing, narrowingOf } from './query/narrowing.ts'
 import { operandsOf, type Projection, projectionOf } from './query/projection.ts'
 import { literal, outlineOf, possibleTables, type Token, tokensOf } from './query/sql-text.ts'
@@ -13,6 +14,7 @@ const DOWNLOAD = /^(explain (analy[sz]e |\( [^)]*\) )?)?((force )?install|update
 const QUERY =
   /^(\( )*(select|from|pivot|unpivot|pivot_wider|pivot_longer|with(?!.* \) (insert|update|delete|merge) ))\b/
 const TABLE_FROM_QUERY = /^create (or replace )?(temp(orary)? )?table (if not exists )?(\S+ \. )*\S+ as(?= )/
+const NAMED_QUERY = /^create (or replace )?(temp(orary)? )?(table|view) (if not exists )?(\S+ \. )*\S+ as(?= )/
 const DEFINITION =
   /^(create (or replace )?(temp(orary)? )?((recursive )?view|macro|function)( if not exists)?|prepare)(?= )/
 /** The types that DuckDB casts to TIMESTAMPTZ in a comparison with `_timestamp`. */
@@ -73,6 +75,20 @@ export class Statement {
     return query === null ? 'all' : projectionOf(query)
   }
 
+  /** Whether the statement may store what it reads, in a table or a file. */
+  get isCopy(): boolean {
+    return !this.isQuery && this.readsRows && !/^(explain|execute) /.test(this.outline)
+  }
+
+  /** Returns a function that finds how this statement and the views that it uses compare a field. */
+  async comparisons(definitions: Iterable<Statement>): Promise<(field: string) => Comparison[]> {
+    const statements = [...new Set([this, ...definitions])]
+    const queries = await Array.fromAsync(statements, (one) => one.#query(NAMED_QUERY))
+    const tokens = statements.flatMap((one, i) => (queries[i] === null ? one.tokens : []))
+    const trees = queries.filter((query) => query !== null)
+    return (field) => [...comparisonsIn(trees, field), ...writtenComparisons(tokens, field)]
+  }
+
   /** The columns that the statement may do more with than print. */
   get operands(): Projection {
     return this.#tree === null ? 'all' : operandsOf(this.#tree)
@@ -85,8 +101,8 @@ export class Statement {
   }
 
   /** The syntax tree of a query, or of the query in CREATE TABLE AS. */
-  async #query(): Promise<SyntaxNode | null> {
-    const start = TABLE_FROM_QUERY.exec(this.outline)?.[0]
+  async #query(prefix = TABLE_FROM_QUERY): Promise<SyntaxNode | null> {
+    const start = prefix.exec(this.outline)?.[0]
     if (start === undefined) return this.#tree
     const query = this.sql.slice(this.tokens[start.split(' ').length]!.start)
     return (await serialized(this.#database, query)).statements?.[0]?.node ?? null

@@ -1,20 +1,14 @@
 /**
- * Rejects a statement that compares numbers or times as text, if that gives another answer: "95" is above "450". Such
- * strings are not converted, because `007` may be a name. Postcodes of one length sort alike in both ways, so they pass.
+ * Rejects a query that orders a field as text although most of its strings are numbers or times, if that gives another
+ * answer. Such a field has no type (text-types.ts) because of strings such as `NA` or `007`, or because the query also
+ * uses it as text. Postcodes of one length sort alike in both ways, so they pass.
  */
-import { type Comparison, plannedComparisons, writtenComparisons } from './query/comparisons.ts'
+import type { Comparison } from './query/comparisons.ts'
 import { literal } from './query/sql-text.ts'
-import type { Statement } from './statement.ts'
-import { firstValue, type Querying, type TextField } from './text-times.ts'
+import { firstValue, type Querying, type TextField } from './text-types.ts'
 
 export interface ReadText extends TextField {
   readonly topic: string
-}
-
-interface CheckOptions extends Querying {
-  readonly statement: Statement
-  /** Defines the statement's views without rows, and with the collation MARK on these fields. */
-  readonly mark: (fields: readonly ReadText[]) => Promise<void>
 }
 
 const CLOCK = String.raw`\d\d?:\d\d(:[\d.]+)?( ?[AaPp][Mm])?`
@@ -36,18 +30,13 @@ type Kind = (typeof KINDS)[number]
 
 export class TextOrderError extends Error {}
 
-/** Rejects with a TextOrderError that names the field and the casts. It may leave the views as `mark` has defined them. */
-export async function checkTextOrder(fields: readonly ReadText[], options: CheckOptions): Promise<void> {
-  const { database, statement, mark } = options
-  const planned = async (some: readonly ReadText[]): Promise<Comparison[] | null> => {
-    await mark(some)
-    return await plannedComparisons(database, statement)
-  }
-  const all = fields.length === 0 ? [] : await planned(fields)
-  if (all?.length === 0) return
+/** Rejects with a TextOrderError that names the field and the casts. */
+export async function checkTextOrder(
+  fields: readonly ReadText[],
+  options: Querying & { readonly comparisonsOf: (field: string) => Comparison[] },
+): Promise<void> {
   for (const field of fields) {
-    const comparisons = (all && (await planned([field]))) ?? writtenComparisons(statement.tokens, field.name)
-    const kind = await misreadKind(field, { ...options, comparisons })
+    const kind = await misreadKind(field, { ...options, comparisons: options.comparisonsOf(field.name) })
     if (kind === null) continue
     const path = field.path.replaceAll('.[]', '[1]')
     throw new TextOrderError(

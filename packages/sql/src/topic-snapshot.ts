@@ -6,16 +6,15 @@
 import type { Caveat } from './columns/column-type.ts'
 import { EMPTY_VALUE } from './columns/json-copier.ts'
 import { formText } from './columns/key-forms.ts'
-import type { Shape } from './columns/shape.ts'
 import type { Database } from './database.ts'
 import { appendTo, removeFile } from './files.ts'
 import { covers, type Projection } from './query/projection.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { MEMBER, type Rejection, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'
 import { Spool } from './rows/spool.ts'
-import { type Column, markedNull, RECORD_COLUMNS, sqlTypeOf, textsIn } from './rows/sql-type.ts'
+import { type Column, RECORD_COLUMNS, sqlTypeOf, textsIn } from './rows/sql-type.ts'
 import { type OffsetRange, Scan, type ScanOptions, type Source } from './scan.ts'
-import type { TextField, TimeTypes } from './text-times.ts'
+import type { TextField, TextTypes } from './text-types.ts'
 
 /**
  * The views through which a topic is exposed. Each view has its own database schema, and `topics` is in the search
@@ -134,7 +133,7 @@ export class TopicSnapshot implements Disposable {
   }
 
   /** The fields of strings in these columns. */
-  textFields(columns: Projection): (TextField & { readonly shape: Shape })[] {
+  textFields(columns: Projection): TextField[] {
     const read = this.#columns.filter(({ name }) => covers(columns, new Set([name.toLowerCase()])))
     return read.flatMap(({ name, field, spooled }) =>
       textsIn(field.shape).map(({ steps, shape }) => ({
@@ -151,7 +150,7 @@ export class TopicSnapshot implements Disposable {
   }
 
   /** The query that defines a view. */
-  sql(view: View, times: TimeTypes): string {
+  sql(view: View, texts: TextTypes): string {
     const { error, isTombstone, raw } = MEMBER
     if (view === 'raw') return this.#select([this.#ifRead(['_value', raw])])
     if (view === 'rejected') {
@@ -160,11 +159,12 @@ export class TopicSnapshot implements Disposable {
         ['_value', raw],
       ])} where ${error} is not null`
     }
-    const types = this.#timeShapes(times)
+    const typed = this.textFields('all').filter(({ path }) => texts.has(path))
+    const types = new Map(typed.map(({ shape, path }) => [shape, texts.get(path)!]))
     const rows = this.#select(
       this.#columns.map(({ name, field, type: asText }) => {
         const { type } = sqlTypeOf(field.shape, types)
-        // Among times, only the empty string fails the cast.
+        // Among times and numbers, only the empty string fails the cast.
         return [name, field.isRead ? `${type === asText ? '' : 'try_'}cast("${field.index}" as ${type})` : SKIPPED]
       }),
     )
@@ -172,25 +172,9 @@ export class TopicSnapshot implements Disposable {
     return this.hasRejections ? `${rows} where ${error} is null` : rows
   }
 
-  /** A query with the columns of the decoded views that reads no file, and marks the fields that have these paths. */
-  markedSql(paths: readonly string[], times: TimeTypes): string {
-    const fields = this.textFields('all').filter(({ path }) => paths.includes(path))
-    const options = { marked: new Set(fields.map(({ shape }) => shape)), times: this.#timeShapes(times) }
-    const nulls = Object.entries(SPOOLED_TYPES).map(([name, type]) => `null::${type} as ${identifier(name)}`)
-    return this.#select(
-      this.#columns.map(({ name, field }) => [name, markedNull(field.shape, options)]),
-      `(select ${nulls.join(', ')})`,
-    )
-  }
-
-  #timeShapes(times: TimeTypes): Map<Shape, string> {
-    const typed = this.textFields('all').filter(({ path }) => times.has(path))
-    return new Map(typed.map(({ shape, path }) => [shape, times.get(path)!]))
-  }
-
-  #select(cells: readonly Cell[], source = this.#file()): string {
+  #select(cells: readonly Cell[]): string {
     const all = [...cells, ...RECORD_CELLS.map((cell) => this.#ifRead(cell))]
-    return `select ${all.map(([name, sql]) => `${sql} as ${identifier(name)}`).join(', ')} from ${source}`
+    return `select ${all.map(([name, sql]) => `${sql} as ${identifier(name)}`).join(', ')} from ${this.#file()}`
   }
 
   #ifRead([name, sql]: Cell): Cell {

@@ -15,7 +15,7 @@ import type { Path } from './query/syntax-tree.ts'
 import { RECORD_COLUMNS } from './rows/sql-type.ts'
 import { fullPlan, type Needs, narrowedPlan, offsetCountOf, type ScanPlan, type ScanProgress } from './scan.ts'
 import type { ReadText } from './text-order.ts'
-import { type Querying, type TextField, type TimeTypes, timeTypesOf } from './text-times.ts'
+import { type Querying, type TextField, type TextTypes, textTypesOf } from './text-types.ts'
 import { type Notice, TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
 
 export interface TopicReference {
@@ -47,17 +47,20 @@ export interface Binding {
 }
 
 /** How a statement reads the strings of a topic that look like times or numbers. */
-export interface Times {
-  readonly types: TimeTypes
+export interface Texts {
+  readonly types: TextTypes
+  /** The fields that `types` has. */
+  readonly typed: readonly (TextField & { readonly type: string })[]
   /** The fields that stay text, and that the statement may compare. */
-  readonly texts: readonly ReadText[]
+  readonly untyped: readonly ReadText[]
 }
 
-interface TimeReading extends Reading, Querying {
+interface TextReading extends Reading, Querying {
   /** The columns that the statement may do more with than print. */
   readonly operands: Projection
-  /** False if the statement has failed with typed times. */
-  readonly typesTimes: boolean
+  /** Whether the result is written to a file that has types. */
+  readonly isExport: boolean
+  readonly isTyped: (field: TextField) => boolean
 }
 
 export interface TopicTablesOptions {
@@ -158,37 +161,40 @@ export class TopicTables {
   }
 
   /**
-   * A time that the statement only prints keeps its text, so that an export has the zones and digits of the records.
+   * A string that the statement only prints stays as it is, so that a time has the zone and digits of its record. An
+   * exported number gets its type, because the file's reader would not infer it.
    */
-  async timesOf(binding: Binding, reading: TimeReading): Promise<Times> {
+  async textsOf(binding: Binding, reading: TextReading): Promise<Texts> {
     const { references, snapshot } = binding
-    const { operands, projection, typesTimes } = reading
+    const { operands, projection, isTyped, isExport } = reading
     const isDecoded = references.some(({ view }) => view === 'topics' || view === 'latest')
-    const read = isDecoded ? snapshot.textFields(projection) : []
-    const fields = read.filter(({ column }) => operands === 'all' || operands.has(column))
-    const times = fields.filter(({ shape }) => typesTimes && shape.hasTimeText === true)
-    const types = await this.#typesOf(times, { ...reading, binding })
-    // A schema that declares a string leaves no doubt that its digits are text.
-    const texts = fields.filter(
-      ({ path, shape }) => !types.has(path) && shape.hasDigitText && (shape.declaredKinds === 0 || shape.hasTimeText),
-    )
-    return { types, texts: texts.map((field) => ({ ...field, topic: references[0]!.topic })) }
+    const fields = (isDecoded ? snapshot.textFields(projection) : [])
+      .filter(
+        ({ column, shape }) => operands === 'all' || operands.has(column) || (isExport && shape.firstText === 'number'),
+      )
+      // A schema that declares a string leaves no doubt that its digits are text.
+      .filter(({ shape }) => shape.hasDigitText && (shape.declaredKinds === 0 || shape.firstText === 'time'))
+    const candidates = fields.filter((field) => field.shape.firstText !== 'other' && isTyped(field))
+    const types = await this.#typesOf(candidates, { ...reading, binding })
+    const untyped = fields.flatMap((field) => (types.has(field.path) ? [] : { ...field, topic: references[0]!.topic }))
+    const typed = fields.flatMap((field) => (types.has(field.path) ? { ...field, type: types.get(field.path)! } : []))
+    return { types, typed, untyped }
   }
 
   /**
-   * Like the other types, those of times come from all records. If the scan was narrowed, a second one fetches the
+   * Like the other types, those of strings come from all records. If the scan was narrowed, a second one fetches the
    * fields in question.
    */
-  async #typesOf(fields: readonly TextField[], reading: TimeReading & { binding: Binding }): Promise<TimeTypes> {
+  async #typesOf(fields: readonly TextField[], reading: TextReading & { binding: Binding }): Promise<TextTypes> {
     const { binding, states, signal } = reading
-    if (fields.length === 0 || binding.isFull || binding.isPartial) return await timeTypesOf(fields, reading)
+    if (fields.length === 0 || binding.isFull || binding.isPartial) return await textTypesOf(fields, reading)
     const { topic } = binding.references[0]!
     const projection = new Set(fields.map(({ column }) => column))
     const plan = fullPlan(states.get(topic)!.extent.ranges)
     const options = { ...this.#options, plan, path: this.#newPath(), projection, isRaw: false }
     using whole = await TopicSnapshot.take({ client: this.#options.client, topic, signal }, options)
     const paths = new Set(fields.map(({ path }) => path))
-    return await timeTypesOf(
+    return await textTypesOf(
       whole.textFields(projection).filter(({ path }) => paths.has(path)),
       reading,
     )

@@ -240,61 +240,17 @@ test('an empty string among times is NULL, and times of several forms are not co
     )
 })
 
-test('numbers in strings are ordered only if their text has the same order, or if a cast chooses', async () => {
-  const rows = [
-    ['95', '01067', '1984', '7'],
-    ['450', '80331', 'Emma', 'NA'],
-    ['55', '10115', 'Heat', '8'],
-  ]
-  await fill(
-    'planes',
-    rows.map(([seats, zip, title, delay]) => JSON.stringify({ seats, zip, title, delay, cabin: { rows: [seats] } })),
-  )
-  const file = directory.of('makers.csv')
-  using session = await openSession({})
-  await session.run(`copy (select '01067' as zip, 'Ada' as maker) to '${file}'`, { signal })
-  await session.run('create view sizes as select seats as size from planes', { signal })
-  const rejected = [
-    ...['max(seats)', 'min(trim(seats))', 'arg_max(zip, seats)', 'max(delay)', 'max(cabin.rows[1])'],
-    ...['greatest(seats, zip)', 'rank() over (order by seats)', 'list(zip order by seats)', 'list_max(cabin.rows)'],
-  ].map((item) => `select ${item} from planes`)
-  rejected.push(
-    ...[`where seats > '100'`, `where zip between '2000' and '9000'`, 'order by all'].map(
-      (rest) => `from planes ${rest}`,
-    ),
-    'with p as (select seats as n from planes) select n from p order by 1 limit 1',
-    'select max(size) from sizes',
-    'create table largest as select max(seats) from planes',
-    'from planes a join planes b on a.zip < b.seats',
-    'pivot planes on title using max(seats)',
-    ...[`order by maker, p.seats`, `where seats >= '100'`].map(
-      (rest) => `from planes p join '${file}' using (zip) ${rest}`,
-    ),
-  )
-  for (const query of rejected) await assert.rejects(rowsOf(session, query), /of "planes" has numbers as text/, query)
-  const answers = {
-    'select max(seats::int) from planes': '450',
-    'select max(seats::varchar) from planes': '95',
-    'select min(cast(seats as text)) from planes': '450',
-    'select max(try_cast(delay as int)) from planes': '8',
-    'select max(zip) from planes': '80331',
-    'select max(title) from planes': 'Heat',
-    'select arg_max(seats, zip) from planes': '450',
-    [`select count(*) from planes where zip >= '10000' and seats in ('55', '95')`]: '1',
-    'select count(distinct a.seats) from planes a join planes b using (seats)': '3',
-    [`select seats from planes join '${file}' using (zip) order by maker, seats::int`]: '95',
+test('the numbers of a CSV file keep their order in an export', async () => {
+  await createTopics(client, [{ name: 'planes', partitions: 1 }])
+  await ottla(['produce', 'planes', '--csv'], { file: 'id,seats,zip\n1,95,01067\n12,450,80331\n13,,10115\n' })
+  for (const extension of ['parquet', 'jsonl', 'csv']) {
+    const file = directory.of(`planes.${extension}`)
+    for (const query of ['from planes', `from planes where id like '1%'`]) {
+      await ottla(['sql', query, '--output', file])
+      assert.deepEqual(await csv(`select max(seats) as s, min(zip) as z from '${file}'`), ['s,z', '450,01067'], file)
+    }
   }
-  for (const [query, answer] of Object.entries(answers))
-    assert.deepEqual(await rowsOf(session, query), [[answer]], query)
-})
-
-test('numbers in strings are not ordered as text in a copy of their topic', async (t) => {
-  await fill('cabins', ['{"seats":"95"}', '{"seats":"450"}'])
-  using session = await openSession({})
-  await session.run('create table copied as from cabins', { signal })
-  const answer = await rowsOf(session, 'select max(seats) from copied').catch(String)
-  t.todo('SQL can order numbers as text in a copy of a topic')
-  assert.notDeepEqual(answer, [['95']])
+  assert.deepEqual(await jsonl('select id, seats from planes limit 1'), ['{"id":"1","seats":"95"}'])
 })
 
 test('a LIMIT does not change the types of a large topic, unless the scan is partial', async () => {

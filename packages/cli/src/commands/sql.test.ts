@@ -1,37 +1,157 @@
+/** Tests the types and the order of numbers in JSON strings, as `ottla produce --csv` stores them. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { SqlSession } from '@ottla/sql'
+import { TempDirectory } from '../../../../tests/support/temp-directory.ts'
 
-test('numbers in strings are not ordered as text if a query extracts them from a raw value', async (t) => {
-  await using cluster = await LocalCluster.start({ brokers: 1, storage: 'memory', port: 0 })
-  await using client = await openClient({ bootstrap: cluster.bootstrap })
-  await using producer = new Producer(client)
-  await createTopics(client, [{ name: 'planes', partitions: 1 }])
-  for (const seats of ['95', '450']) await producer.send('planes', { value: JSON.stringify({ seats }) })
-  using session = await SqlSession.open({
-    client,
-    registry: { isAssumed: true, advice: '', requestObject: () => assert.fail('No record has a schema') },
-    memory: '1GB',
-    allowsMissing: false,
-    isStrict: false,
-    infersFromPart: false,
-    keepsNanos: false,
-    narrows: true,
-    onProgress: () => {},
-    onNotice: () => {},
-  })
-  const { signal } = t
-  const maximumOf = async (expression: string) => {
-    const result = await session.run(`select max(${expression}) from raw.planes`, { signal })
-    assert.ok(typeof result !== 'string')
-    return (await Array.fromAsync(result.rows('text', { signal }))).flat()
+const cluster = await LocalCluster.start({ brokers: 1, storage: 'memory', port: 0 })
+const client = await openClient({ bootstrap: cluster.bootstrap })
+const producer = new Producer(client)
+const directory = new TempDirectory('sql')
+const session = await SqlSession.open({
+  client,
+  registry: { isAssumed: true, advice: '', requestObject: () => assert.fail('No record has a schema') },
+  memory: '1GB',
+  allowsMissing: false,
+  isStrict: false,
+  infersFromPart: false,
+  keepsNanos: false,
+  narrows: true,
+  onProgress: () => {},
+  onNotice: () => {},
+})
+after(async () => {
+  session[Symbol.dispose]()
+  directory[Symbol.dispose]()
+  await producer[Symbol.asyncDispose]()
+  await client[Symbol.asyncDispose]()
+  await cluster[Symbol.asyncDispose]()
+})
+const { signal } = new AbortController()
+
+async function fill(name: string, columns: Readonly<Record<string, readonly unknown[]>>): Promise<void> {
+  await createTopics(client, [{ name, partitions: 1 }])
+  for (const index of Object.values(columns)[0]!.keys()) {
+    const row = Object.entries(columns).map(([column, values]) => [column, values[index]])
+    await producer.send(name, { value: JSON.stringify(Object.fromEntries(row)) })
   }
-  assert.deepEqual(await maximumOf(`(_value::json->>'seats')::int`), [['450']])
-  const answer = await maximumOf(`_value::json->>'seats'`).catch(String)
-  t.todo('SQL can order numbers as text in a copy of a topic')
-  assert.notDeepEqual(answer, [['95']])
+}
+
+/** The cells of the last statement's result. */
+async function answerOf(script: string): Promise<string> {
+  let result: Awaited<ReturnType<SqlSession['run']>> = ''
+  for (const statement of script.split(';')) result = await session.run(statement, { signal })
+  assert.ok(typeof result !== 'string')
+  return (await Array.fromAsync(result.rows('text', { signal }))).flat(2).join(' ')
+}
+
+async function assertAnswers(answers: Readonly<Record<string, string>>): Promise<void> {
+  for (const [script, answer] of Object.entries(answers)) assert.equal(await answerOf(script), answer, script)
+}
+
+await fill('planes', {
+  seats: ['95', '450', '55'],
+  id: ['1', '12', '2'],
+  zip: ['01067', '80331', '10115'],
+  title: ['1984', 'Emma', 'Heat'],
+  delay: ['7', 'NA', '10'],
+  built: ['2020-01-01T00:00:00+09:00', '2021-01-01T00:00:00Z', '2022-01-01T00:00:00Z'],
+  cabin: [
+    { rows: ['95'], waits: ['7'] },
+    { rows: ['450'], waits: ['NA'] },
+    { rows: [''], waits: ['10'] },
+  ],
+})
+const MAKERS = directory.of('makers.csv')
+await session.run(`copy (select zip, 'Ada' as maker from planes) to '${MAKERS}'`, { signal })
+
+test('a field is a number if the type prints each of its strings back', async () => {
+  const cases: [strings: string[], type: string, max: string][] = [
+    [['', '95', '450'], 'BIGINT', '450'],
+    [['-5', '-40', '-100'], 'BIGINT', '-5'],
+    [['9.50', '10.00', '7'], 'DECIMAL(38,2)', '10.00'],
+    [['9.5', '10.25', '7'], 'DOUBLE', '10.25'],
+    [['2e-07', '10.5', '3'], 'DOUBLE', '10.5'],
+    [['9', '89014103211118510720', '1'], 'DECIMAL(38,0)', '89014103211118510720'],
+    [['7', '007', '8'], 'VARCHAR', '8'],
+    [['3.9', '3.10', '3.11'], 'VARCHAR', '3.9'],
+    [['4915', '+4916', '1'], 'VARCHAR', '4915'],
+    [['1', '1'.repeat(40), `0.${'1'.repeat(40)}`], 'VARCHAR', '1'.repeat(40)],
+  ]
+  await fill('forms', Object.fromEntries(cases.map(([strings], i) => [`c${i}`, strings])))
+  for (const [i, [strings, type, max]] of cases.entries()) {
+    const query = `select first(typeof(c${i})), max(c${i}${type === 'VARCHAR' ? '::varchar' : ''}) from forms`
+    assert.equal(await answerOf(query), `${type} ${max}`, `${strings}`)
+  }
+  assert.equal(await answerOf('select c2, c3 from forms where _offset = 2'), '7 7')
+  assert.equal(await answerOf('select typeof(c6) from forms where _offset = 0'), 'VARCHAR')
+})
+
+test('the type of numbers follows them into aliases, views, copies and files', async () => {
+  const file = directory.of('planes.parquet')
+  await assertAnswers({
+    'select max(seats), sum(seats), max(cabin.rows[1]) from planes': '450 600 450',
+    [`select id from planes where seats > '100'`]: '12',
+    'select max(n) from (select seats from planes) p(n)': '450',
+    [`select max(s) from (select zip, seats as s from planes) join '${MAKERS}' using (zip)`]: '450',
+    'create view sizes as select seats as size from planes; select max(size) from sizes': '450',
+    'create table a as from planes; select max(seats) from a': '450',
+    [`create table b as from planes p where p.seats like '%5%' and length(id) < 3; select max(seats) from b`]: '450',
+    [`create table c as from planes where built like '20%' and id not like '2'; select max(seats) from c`]: '450',
+    [`copy planes to '${file}'; select max(seats) from '${file}'`]: '450',
+    'pivot (select seats, 1 as one from planes) on one using max(seats)': '450',
+  })
+})
+
+test('a query may use numbers as text, but a copy needs a cast for what would lose their type', async () => {
+  await assertAnswers({
+    [`select id, length(id) from planes where id like '1%' order by _offset`]: '1 1 12 2',
+    [`select max(n) from (select id, seats from planes) p(id, n) where id like '1%'`]: '450',
+    [`select max(seats) from planes where seats like '%5%'`]: '450',
+    [`select max(seats) from planes where built like '20%'`]: '450',
+    [`select max(hour(built)) from planes where id <> 'none'`]: '15',
+    [`select count(*) from planes where id <> 'none' and built like '%Z'`]: '2',
+    'select max(seats::varchar) from planes': '95',
+    [`create table d as from planes where seats::varchar <> 'NA'; select max(seats) from d`]: '450',
+  })
+  const result = await session.run('select length(id) from planes', { signal })
+  assert.equal(typeof result !== 'string' && result.columns[0]!.name, 'length(id)')
+  const query = `from planes where seats <> 'NA'`
+  await assert.rejects(answerOf(`create table e as ${query}`), /as in "seats"::varchar/)
+  await assert.rejects(session.run(query, { signal, isExport: true }), /as in "seats"::varchar/)
+  await assert.rejects(answerOf('select seats, nothing from planes'), /^(?!.*::varchar).*"nothing" not found/s)
+})
+
+test('numbers that stay text are ordered only if their text has the same order, or if a cast chooses', async () => {
+  await session.run('create view waits as select delay as wait from planes', { signal })
+  const rejected = [
+    ...['max(delay)', 'min(trim(seats))', 'arg_max(zip, delay)', 'max(cabin.waits[1])', 'greatest(delay, zip)'],
+    ...['rank() over (order by delay)', 'list(zip order by delay)', 'list_max(cabin.waits)', 'max(delay) as delay'],
+  ].map((item) => `select ${item} from planes`)
+  rejected.push(
+    ...[`where delay > '100'`, `where zip between '2000' and '9000'`, 'order by all'].map(
+      (rest) => `from planes ${rest}`,
+    ),
+    `select max(seats) from planes where seats <> ''`,
+    'with p as (select delay as n from planes) select zip, n from p order by 2 limit 1',
+    'select max(wait) from waits',
+    'create table largest as select max(delay) from planes',
+    'from planes a join planes b on a.zip < b.delay',
+    'pivot planes on title using max(delay)',
+    `select max(d) from (select zip, delay as d from planes) join '${MAKERS}' using (zip)`,
+    `insert into a(zip) select zip from planes p where p.delay >= '100'`,
+  )
+  for (const query of rejected) await assert.rejects(answerOf(query), /of "planes" has numbers as text/, query)
+  await assertAnswers({
+    'select max(try_cast(delay as int)) from planes': '10',
+    'select try_cast(delay as int) as delay from planes order by delay limit 1': '7',
+    'select max(delay) from (select * replace (try_cast(delay as int) as delay) from planes)': '10',
+    'select min(delay::varchar), max(zip), max(title), arg_max(delay, zip) from planes': '10 80331 Heat NA',
+    'select delay, zip from planes group by all order by 2 limit 1': '7 01067',
+    [`select count(*) from planes where zip >= '10000' and delay in ('7', '10')`]: '1',
+  })
 })

@@ -131,7 +131,9 @@ class StatementRunner {
   ): Promise<void> {
     const context = this.#context
     this.progress = new Progress(context.streams, context.clock)
-    const outcome = await session.run(text, { signal }).finally(() => this.progress.clear())
+    // The reader of a CSV file infers its numbers.
+    const isExport = file !== null && this.#style.format !== 'csv'
+    const outcome = await session.run(text, { signal, isExport }).finally(() => this.progress.clear())
     if (typeof outcome === 'string') {
       if (file !== null) throw new UsageError('With --output, the last statement must be a query')
       await print(context, printable(outcome, { lines: true }))

@@ -41,6 +41,7 @@ const INT64_DIGITS = 19
  * string is enough to find the candidates.
  */
 const TIME_TEXT = /^(\d{1,4}-\d\d?-\d{1,4}([T ]\d\d?:.*)?|\d\d?:\d\d(:[\d.]+)?)$/
+export const NUMBER_TEXT = /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]\d+)?$/
 /** The empty string and PostgreSQL's words occur among times, but also among other words, so the next string decides. */
 const TIME_WORD = /^([+-]?infinity|epoch)?$/i
 /** The bytes that may precede the first digit of a number in a string. */
@@ -154,10 +155,11 @@ export class JsonCopier {
       this.#note(shape, KIND.text)
       if (shape !== null) shape.counts.text++
       const end = skipString(bytes, at)
-      if (shape?.hasTimeText === null) {
+      if (shape?.firstText === null) {
         this.#validate()
         const text = bytes.toString('latin1', at + 1, end - 1)
-        if (!TIME_WORD.test(text)) shape.hasTimeText = TIME_TEXT.test(text)
+        if (!TIME_WORD.test(text))
+          shape.firstText = TIME_TEXT.test(text) ? 'time' : NUMBER_TEXT.test(text) ? 'number' : 'other'
       }
       if (shape?.hasDigitText === false && isDigit(bytes[NUMBER_STARTS.includes(bytes[at + 1]!) ? at + 2 : at + 1])) {
         this.#validate()

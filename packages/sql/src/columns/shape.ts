@@ -98,11 +98,8 @@ export class Shape {
   readonly counts = { text: 0, number: 0, boolean: 0, list: 0, object: 0 }
   /** Whether a time was truncated to microseconds. */
   hasLostNanos = false
-  /**
-   * Whether the first JSON string, apart from "" and words such as "infinity", looks like a date or time. Null until there is
-   * one.
-   */
-  hasTimeText: boolean | null = null
+  /** What the first JSON string looks like, apart from "" and words such as "infinity". Null until there is one. */
+  firstText: 'time' | 'number' | 'other' | null = null
   /** Whether a JSON string begins as a number or a time does. */
   hasDigitText = false
   /** The digits that the schemas declare and that the values are written with. */

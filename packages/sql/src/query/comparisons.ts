@@ -1,12 +1,7 @@
-/**
- * Finds how a statement sorts and compares some text. The caller gives that text the collation MARK, which DuckDB's
- * binder carries through aliases, subqueries, views and functions. So the bound plan shows each use of it.
- */
-import { isObject } from '@ottla/base'
-import type { Database } from '../database.ts'
-import { literal, type Token } from './sql-text.ts'
-
-export const MARK = 'POSIX'
+/** Finds where a statement sorts or compares a field, by the field's name. A cast ends a use. */
+import { nodesIn } from './projection.ts'
+import { outlineOf, type Token } from './sql-text.ts'
+import type { SyntaxNode } from './syntax-tree.ts'
 
 export interface Comparison {
   /** False for a test of equality. */
@@ -15,69 +10,66 @@ export interface Comparison {
   readonly others: readonly (string | null)[]
 }
 
-type PlanNode = Readonly<Record<string, unknown>>
-
 const SORT: Comparison = { isOrder: true, others: [] }
-const TEXT_CAST = /^(: : (varchar|text|string)|as (varchar|text|string) \))$/i
-const ORDER_OPERATOR = /^COMPARE_(LESSTHAN|GREATERTHAN|(NOT_)?BETWEEN)/
+const ORDERS_ALL = /^(compare_(lessthan\w*|greaterthan\w*|(not_)?between)|greatest|least)$/
 /** These functions order the values of their first argument, and those of the next pattern by their second. */
-const ORDERS_FIRST = /^(min|max|median|quantile(_disc)?|(list|array)_(reverse_)?sort|(list_|array_)?grade_up)$/
+const ORDERS_FIRST = /^(min|max|median|quantile(_disc)?|(list|array)_(min|max|(reverse_)?sort)|(\w+_)?grade_up)$/
 const ORDERS_SECOND = /^(arg_?(min|max)(_null|_nulls_last)?|(min|max)_by)$/
+/** These return their first argument, or nearly. */
+const PASSES = /^([lr]?trim|lower|upper|replace|nullif|operator_coalesce|array_extract|unnest|list|first|last|min|max)$/
 
-/** Returns null if DuckDB cannot serialize the plan, as for PIVOT, for a CSV or JSON file, or for an invalid statement. */
-export async function plannedComparisons(
-  database: Database,
-  { sql, tokens }: { readonly sql: string; readonly tokens: readonly Token[] },
-): Promise<Comparison[] | null> {
-  // A cast to text asks for the order of text, but keeps the collation. A detour removes it.
-  const casts = tokens.filter((_, i) => TEXT_CAST.test(textOf(tokens.slice(i, i + 3), ' ')))
-  const probe = casts.reduceRight((text, { start }) => `${text.slice(0, start)}::blob ${text.slice(start)}`, sql)
-  const [row] = await database.rows(`select json_serialize_plan(${literal(probe)}, skip_null := true)`)
-  const { plans } = JSON.parse(String(row![0]))
-  return plans === undefined ? null : nodesIn(plans).flatMap(comparisonsOf)
-}
-
-/** For a statement without a plan: finds the comparisons that name the field directly. */
-export function writtenComparisons(tokens: readonly Token[], field: string): Comparison[] {
-  const isField = ({ kind, text }: Token): boolean => kind !== 'string' && text.toLowerCase() === field.toLowerCase()
-  return tokens.flatMap((token, i): Comparison[] => {
-    if (!isField(token)) return []
-    const before = textOf(tokens.slice(0, i), ' ').replace(/( \S+ \.)+$/, '')
-    const after = textOf(tokens.slice(i + 1, i + 3), ' ')
-    if (/^(: :|collate |[.(])/i.test(after)) return []
-    if (/^([<>](?! >)|between )/i.test(after) || /(?<![-<] )[<>]( =)?$/.test(before))
-      return [{ isOrder: true, others: [null] }]
-    return /\b((min|max) \(|order by( [^()]* ,)?)$/i.test(before) ? [SORT] : []
+export function comparisonsIn(queries: readonly SyntaxNode[], field: string): Comparison[] {
+  const nodes = nodesIn(queries)
+  const names = new Set([field.toLowerCase()])
+  const isField = (node: SyntaxNode | undefined): boolean =>
+    node !== undefined &&
+    (names.has(node.column_names?.at(-1)?.toLowerCase() ?? '') ||
+      (PASSES.test(nameOf(node)) && isField(operandsOf(node)[0])))
+  const aliases = nodes.flatMap((node) => node.replace_list ?? (node.class ? { key: node.alias, value: node } : []))
+  // The loop also visits the names that it adds.
+  for (const _ of names) for (const { key, value } of aliases) if (key && isField(value)) names.add(key.toLowerCase())
+  // After `seats::int as seats`, the name means another value.
+  for (const { key = '' } of aliases.filter(({ value }) => !isField(value))) names.delete(key.toLowerCase())
+  return nodes.flatMap((node): Comparison[] => {
+    const [name, operands] = [nameOf(node), operandsOf(node)]
+    const ordered = ORDERS_FIRST.test(name) ? operands[0] : ORDERS_SECOND.test(name) ? operands[1] : undefined
+    if ([ordered, ...sortKeysOf(node, field)].some(isField)) return [SORT]
+    const index = ORDERS_ALL.test(name) || name.startsWith('compare_') ? operands.findIndex(isField) : -1
+    const others = operands
+      .toSpliced(index, 1)
+      .map(({ literal }) => (literal?.kind === 'STRING' ? (literal.text ?? '') : null))
+    return index < 0 ? [] : [{ isOrder: ORDERS_ALL.test(name), others }]
   })
 }
 
-function textOf(tokens: readonly Token[], separator: string): string {
-  return tokens.map(({ text }) => text).join(separator)
+/** For a statement without a syntax tree, such as a PIVOT: finds the comparisons that name the field directly. */
+export function writtenComparisons(tokens: readonly Token[], field: string): Comparison[] {
+  return tokens.flatMap(({ kind, text }, i): Comparison[] => {
+    if (kind === 'string' || text.toLowerCase() !== field.toLowerCase()) return []
+    const before = outlineOf(tokens.slice(0, i)).replace(/( \S+ \.)+$/, '')
+    const after = outlineOf(tokens.slice(i + 1, i + 3))
+    if (/^(: :|collate |[.(])/.test(after)) return []
+    if (/^([<>](?! >)|between )/.test(after) || /(?<![-<] )[<>]( =)?$/.test(before))
+      return [{ isOrder: true, others: [null] }]
+    return /\b((min|max) \(|order by( [^()]* ,)?)$/.test(before) ? [SORT] : []
+  })
 }
 
-function comparisonsOf(node: PlanNode): Comparison[] {
-  if ('null_order' in node) return isMarked(node['expression']) ? [SORT] : []
-  const operands = (node['children'] as unknown[] | undefined) ?? [node['left'], node['right']]
-  const name = (node['qname'] as { path?: string[] } | undefined)?.path?.at(-1) ?? ''
-  if (ORDERS_FIRST.test(name)) return isMarked(operands[0]) ? [SORT] : []
-  if (ORDERS_SECOND.test(name)) return isMarked(operands[1]) ? [SORT] : []
-  const operator = String(node['comparison'] ?? node['type'])
-  const isOrder = ORDER_OPERATOR.test(operator) || name === 'greatest' || name === 'least'
-  const index = isOrder || operator.startsWith('COMPARE_') ? operands.findIndex(isMarked) : -1
-  return index < 0 ? [] : [{ isOrder, others: operands.toSpliced(index, 1).map(constantOf) }]
+/** Includes the items of the select list that a position or ALL stands for. */
+function sortKeysOf({ orders = [], modifiers = [], select_list: items = [] }: SyntaxNode, field: string): SyntaxNode[] {
+  const selected = modifiers
+    .flatMap((modifier) => modifier.orders ?? [])
+    .flatMap(({ expression: key }) => (key.class === 'STAR' ? items : (items[Number(key.literal?.text) - 1] ?? [])))
+  const isAll = modifiers.some((modifier) => modifier.orders?.[0]?.expression.class === 'STAR')
+  const named = selected.map((item) => (isAll && item.class === 'STAR' ? { column_names: [field] } : item))
+  return [...orders.map(({ expression }) => expression), ...named]
 }
 
-function isMarked(expression: unknown): boolean {
-  return isObject(expression) && nodesIn(expression['return_type']).some((type) => type['collation'] === MARK)
+function nameOf({ function_name: name, type = '' }: SyntaxNode): string {
+  return (name ?? type).toLowerCase()
 }
 
-function constantOf(expression: unknown): string | null {
-  const { type, children, value } = expression as { type: string; children?: unknown[]; value?: { value?: unknown } }
-  if (type === 'OPERATOR_CAST') return constantOf(children![0])
-  return type === 'VALUE_CONSTANT' && typeof value?.value === 'string' ? value.value : null
-}
-
-function nodesIn(value: unknown): PlanNode[] {
-  if (typeof value !== 'object' || value === null) return []
-  return [...(Array.isArray(value) ? [] : [value as PlanNode]), ...Object.values(value).flatMap(nodesIn)]
+function operandsOf({ class: kind, children, arguments: given, left, right, input, lower, upper }: SyntaxNode) {
+  const sides = kind === undefined ? [] : [left, right, input, lower, upper].filter((side) => side !== undefined)
+  return children ?? given?.map(({ expression }) => expression) ?? sides
 }

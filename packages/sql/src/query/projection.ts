@@ -64,7 +64,7 @@ export function covers(projection: Projection, other: Projection): boolean {
   return projection === 'all' || (other !== 'all' && other.isSubsetOf(projection))
 }
 
-function nodesIn(value: unknown): SyntaxNode[] {
+export function nodesIn(value: unknown): SyntaxNode[] {
   if (typeof value !== 'object' || value === null) return []
   return [...(Array.isArray(value) ? [] : [value as SyntaxNode]), ...Object.values(value).flatMap(nodesIn)]
 }

@@ -76,6 +76,20 @@ export function outlineOf(tokens: readonly Token[]): string {
   return tokens.map(({ kind, text }) => (kind === 'word' || kind === 'symbol' ? text.toLowerCase() : '?')).join(' ')
 }
 
+const BEFORE_TEXT = /\b(len(gth)?|substr(ing)?|left|right|[lr]pad|(starts|ends)_with|contains|regexp_\w+) \(( \S+ \.)*$/
+
+/** Casts the fields to text where LIKE or a function such as `length` takes them. */
+export function withTextCasts(sql: string, fields: readonly string[]): string {
+  const tokens = tokensOf(sql)
+  const names = new Set(fields.map((field) => field.toLowerCase()))
+  return tokens.reduceRight((text, token, i) => {
+    if (token.kind === 'string' || !names.has(token.text.toLowerCase())) return text
+    const [before, after] = [outlineOf(tokens.slice(0, i)), outlineOf(tokens.slice(i + 1, i + 3))]
+    if (!/^(not )?i?like\b/.test(after) && !(/^[,)]/.test(after) && BEFORE_TEXT.test(before))) return text
+    return `${text.slice(0, tokens[i + 1]!.start)}::varchar ${text.slice(tokens[i + 1]!.start)}`
+  }, sql)
+}
+
 const BEFORE_TABLE = /^(from|join|copy|pivot|unpivot|pivot_wider|pivot_longer|using|describe|summarize)$/i
 
 /**

@@ -19,6 +19,7 @@ export interface SyntaxNode {
   readonly offset?: SyntaxNode
   /** Whether a star is `COLUMNS(...)` or `ORDER BY ALL`. */
   readonly columns?: boolean
+  readonly replace_list?: readonly { readonly key: string; readonly value: SyntaxNode }[]
   readonly left?: SyntaxNode
   readonly right?: SyntaxNode
   readonly input?: SyntaxNode

@@ -1,11 +1,10 @@
 /**
- * Derives the names and SQL types of a table's columns from their shapes. Strings are read as dates only on request
- * (text-times.ts).
+ * Derives the names and SQL types of a table's columns from their shapes. Strings are read as times or numbers only on
+ * request (text-types.ts).
  */
 import { type Caveat, columnTypeOf } from '../columns/column-type.ts'
 import { type Field, KIND, type Shape } from '../columns/shape.ts'
-import { MARK } from '../query/comparisons.ts'
-import { identifier, literal } from '../query/sql-text.ts'
+import { identifier } from '../query/sql-text.ts'
 
 export const RECORD_COLUMNS = ['_key', '_timestamp', '_partition', '_offset', '_headers']
 /** The names that no field gets as its column. */
@@ -68,27 +67,15 @@ export function textsIn(shape: Shape, steps: NestedText['steps'] = []): NestedTe
   return shape.orderedFields().flatMap((field) => textsIn(field.shape, [...steps, field.name]))
 }
 
-/** An expression of the shape's type, in which the `marked` strings have the collation MARK. */
-export function markedNull(
-  shape: Shape,
-  options: { readonly marked: ReadonlySet<Shape>; readonly times: ReadonlyMap<Shape, string> },
-): string {
-  const { marked, times } = options
-  if (marked.has(shape)) return `null::varchar collate ${identifier(MARK)}`
-  if (!textsIn(shape).some((text) => marked.has(text.shape))) return `null::${sqlTypeOf(shape, times).type}`
-  if (shape.kinds === KIND.list) return `[${markedNull(shape.items()!, options)}]`
-  return `{${shape.orderedFields().map((field) => `${literal(field.name)}: ${markedNull(field.shape, options)}`)}}`
-}
-
-/** `times` has the types of the strings that are read as times. */
-export function sqlTypeOf(shape: Shape, times?: ReadonlyMap<Shape, string>): SqlType {
-  const time = times?.get(shape)
-  if (time !== undefined) return { ...scalar(time), spooled: 'VARCHAR' }
+/** `texts` has the types of the strings that are read as times or numbers. */
+export function sqlTypeOf(shape: Shape, texts?: ReadonlyMap<Shape, string>): SqlType {
+  const text = texts?.get(shape)
+  if (text !== undefined) return { ...scalar(text), spooled: 'VARCHAR' }
   const type = columnTypeOf(shape)
   if (type.is === 'scalar') return scalar(type.name, type.caveat === null ? [] : [type.caveat])
   if (type.is === 'decimal') return scalar(`DECIMAL(${type.precision},${type.scale})`)
-  if (type.is === 'struct') return structType(type.fields, times)
-  return around(sqlTypeOf(type.items, times), (item) => (type.is === 'list' ? `${item}[]` : `MAP(VARCHAR, ${item})`))
+  if (type.is === 'struct') return structType(type.fields, texts)
+  return around(sqlTypeOf(type.items, texts), (item) => (type.is === 'list' ? `${item}[]` : `MAP(VARCHAR, ${item})`))
 }
 
 function scalar(type: string, caveats: readonly Caveat[] = []): SqlType {
@@ -99,8 +86,8 @@ function around({ type, spooled, caveats }: SqlType, wrap: (item: string) => str
   return { type: wrap(type), spooled: wrap(spooled), caveats }
 }
 
-function structType(fields: readonly Field[], times?: ReadonlyMap<Shape, string>): SqlType {
-  const members = fields.map(({ name, shape }) => ({ name, ...sqlTypeOf(shape, times) }))
+function structType(fields: readonly Field[], texts?: ReadonlyMap<Shape, string>): SqlType {
+  const members = fields.map(({ name, shape }) => ({ name, ...sqlTypeOf(shape, texts) }))
   const struct = (of: 'type' | 'spooled'): string =>
     `STRUCT(${members.map((member) => `${identifier(member.name)} ${member[of]}`).join(', ')})`
   const caveats = [...new Set(members.flatMap(({ caveats }) => caveats))]

@@ -1,4 +1,10 @@
-/** Finds the JSON strings that DuckDB would read as dates or times in a file. */
+/**
+ * Finds the fields whose JSON strings are times, as DuckDB would in a file, or numbers, as `ottla produce --csv` stores
+ * them. The type goes with the value into every subquery, copy and export.
+ */
+import { DECIMAL_DIGITS_MAX } from './columns/column-type.ts'
+import { NUMBER_TEXT } from './columns/json-copier.ts'
+import type { Shape } from './columns/shape.ts'
 import type { Database } from './database.ts'
 import { literal } from './query/sql-text.ts'
 
@@ -12,10 +18,11 @@ export interface TextField {
   readonly path: string
   /** A query for the field's strings, in the column `v`. */
   readonly values: string
+  readonly shape: Shape
 }
 
 /** The SQL types of fields, by path. */
-export type TimeTypes = ReadonlyMap<string, string>
+export type TextTypes = ReadonlyMap<string, string>
 
 export interface Querying {
   readonly database: Database
@@ -37,8 +44,8 @@ const FORMS: readonly (readonly [type: string, form: string])[] = [
   ['TIMESTAMPTZ', String.raw`${DATE}[T ]${TIME}(Z|[+-]\d\d(:?\d\d)?)`],
 ]
 
-/** Omits the fields whose strings do not all have one form. An empty string is no time, and becomes NULL. */
-export async function timeTypesOf(fields: readonly TextField[], querying: Querying): Promise<TimeTypes> {
+/** Omits the fields whose strings do not all have one form. An empty string becomes NULL. */
+export async function textTypesOf(fields: readonly TextField[], querying: Querying): Promise<TextTypes> {
   const types = new Map<string, string>()
   for (const field of fields) {
     const type = await typeOf(field, querying)
@@ -49,11 +56,26 @@ export async function timeTypesOf(fields: readonly TextField[], querying: Queryi
 
 async function typeOf({ values }: TextField, querying: Querying): Promise<string | null> {
   const first = await firstValue(`select v from (${values}) where v <> '' limit 1`, querying)
+  if (NUMBER_TEXT.test(String(first))) return await numberTypeOf(values, querying)
   const [type, form] = FORMS.find(([, one]) => new RegExp(`^${one}$`).test(String(first))) ?? []
   if (type === undefined) return null
   const fits = `regexp_full_match(v, ${literal(form!)}) and try_cast(v as ${type}) is not null`
   const allFit = await firstValue(`select bool_and(${fits}) from (${values}) where v <> ''`, querying)
   return allFit === true ? type : null
+}
+
+/**
+ * The type prints each string back unchanged, except that a whole number gets the point of the others. So `007`, and
+ * the versions `3.9` and `3.10`, stay text.
+ */
+async function numberTypeOf(values: string, querying: Querying): Promise<string | null> {
+  const strings = `(${values}) where v <> ''`
+  const scale = Number(await firstValue(`select max(length(split_part(v, '.', 2))) from ${strings}`, querying))
+  const prints = (type: string, zeros: number): string =>
+    `when bool_and(coalesce(try_cast(v as ${type})::varchar in (v, v || '.${'0'.repeat(zeros)}'), false)) then '${type}'`
+  const decimal = scale < DECIMAL_DIGITS_MAX ? prints(`DECIMAL(${DECIMAL_DIGITS_MAX},${scale})`, scale) : ''
+  const cases = `${prints('BIGINT', 0)} ${decimal} ${prints('DOUBLE', 1)}`
+  return (await firstValue(`select case ${cases} end from ${strings}`, querying)) as string | null
 }
 
 export async function firstValue(query: string, { database, signal }: Querying): Promise<unknown> {
