@@ -42,6 +42,8 @@ export interface CompatibilityOptions {
    * STRICT is the default. LENIENT is Confluent's policy that lets open JSON objects gain and lose optional properties.
    */
   readonly policy: 'STRICT' | 'LENIENT'
+  /** Whether the reader is the earlier version, which may lack the enum values that the writer has added. */
+  readonly isForward?: boolean
 }
 
 export interface SchemaDefinition {

@@ -31,6 +31,8 @@ interface JavaResult {
 
 const JAVA_MS_MAX = 600_000
 const SHOWN_MAX = 10
+/** Ottla also rejects the changes after which Java reads other values than were written. */
+const OWN_RULES = ['LOGICAL_TYPE_CHANGED', 'VALUES_NARROWED', 'FIELD_ALIAS_REUSED']
 /** Java's error for `{"type": "Name"}`, which Ottla accepts because Confluent's registry does. */
 const WRAPPED_NAME = /"type" MUST be a primitive type/
 
@@ -55,7 +57,7 @@ function parse(text: string): Parsed & { readonly definition?: SchemaDefinition 
 
 function canRead(reader?: SchemaDefinition, writer?: SchemaDefinition): boolean {
   if (reader === undefined || writer === undefined) return false
-  return reader.checkCanRead(writer, { policy: 'STRICT' }).every(({ severity }) => severity !== 'error')
+  return reader.checkCanRead(writer, { policy: 'STRICT' }).every(({ rule }) => OWN_RULES.includes(rule))
 }
 
 function differenceOf(pair: Pair, java: JavaResult): string | null {

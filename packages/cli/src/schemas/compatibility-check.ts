@@ -129,7 +129,7 @@ export class CompatibilityCheck {
     const options = { policy: config.compatibilityPolicy === 'LENIENT' ? 'LENIENT' : 'STRICT' } as const
     const findings = [
       ...(level.startsWith('FORWARD') ? [] : schema.checkCanRead(old, options)),
-      ...(level.startsWith('BACKWARD') ? [] : old.checkCanRead(schema, options)),
+      ...(level.startsWith('BACKWARD') ? [] : old.checkCanRead(schema, { ...options, isForward: true })),
     ]
     return {
       isCompatible: findings.every(({ severity }) => severity !== 'error'),

@@ -32,7 +32,7 @@ function resultOf(check: Check): CheckResults[Check['kind']] {
     case 'format':
       return definition.format(check.format)
     case 'can-read':
-      return definition.checkCanRead(parse(check.writer), { policy: check.policy })
+      return definition.checkCanRead(parse(check.writer), check)
     default:
       return unreachable(check)
   }

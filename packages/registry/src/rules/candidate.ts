@@ -170,8 +170,9 @@ export class Candidate {
     let outcome = known.get(direction + policy)
     if (outcome === undefined) {
       const [own, stored] = [sourceOf(state, this.#options, context), sourceOf(state, schema, contextOf(subject))]
-      const roles = direction === 'BACKWARD' ? { source: own, writer: stored } : { source: stored, writer: own }
-      outcome = await this.#checking.run({ kind: 'can-read', ...roles, policy }, this.#checking.signal)
+      const isForward = direction === 'FORWARD'
+      const roles = isForward ? { source: stored, writer: own } : { source: own, writer: stored }
+      outcome = await this.#checking.run({ kind: 'can-read', ...roles, policy, isForward }, this.#checking.signal)
       known.set(direction + policy, outcome)
     }
     if ('result' in outcome) return outcome.result

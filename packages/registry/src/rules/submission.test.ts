@@ -129,6 +129,29 @@ test('a compatibility error names the field whose type has changed', async () =>
   )
 })
 
+test('a version that changes stored values is rejected with a way on, unless it is imported or stored', async () => {
+  const time = (unit: string) => ({ schema: JSON.stringify({ type: 'long', logicalType: `timestamp-${unit}` }) })
+  const state = new RegistryState()
+  await register(state, 'a', time('millis'))
+  const message = /timestamp-millis is read as timestamp-micros.*"ottla schema compatibility a --set NONE"/
+  await assert.rejects(register(state, 'a', time('micros')), { kind: 'INCOMPATIBLE_SCHEMA', message })
+  apply(state, [{ kind: 'mode', subject: 'a', value: 'IMPORT' }])
+  await register(state, 'a', { ...time('micros'), id: 7 })
+  apply(state, [{ kind: 'mode', subject: 'a', value: 'READWRITE' }])
+  assert.deepEqual([await register(state, 'a', time('millis')), await register(state, 'a', time('micros'))], [1, 7])
+})
+
+test('at the level FULL, an enum with a default may gain a symbol, but not lose one', async () => {
+  const status = (...symbols: string[]) => ({
+    schema: JSON.stringify({ type: 'enum', name: 'S', symbols, default: 'NEW' }),
+  })
+  const state = new RegistryState()
+  apply(state, [{ kind: 'config', subject: 'a', value: { compatibilityLevel: 'FULL' } }])
+  await register(state, 'a', status('NEW'))
+  await register(state, 'a', status('NEW', 'PAID', 'VOID'))
+  await assert.rejects(register(state, 'a', status('NEW', 'VOID')), /would read them as NEW/)
+})
+
 test('rejects a schema whose dependencies use one reference name for different schemas', async () => {
   const state = new RegistryState()
   const proto = (text: string, ...references: object[]): Body => {

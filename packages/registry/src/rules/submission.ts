@@ -346,7 +346,12 @@ function inRange(next: number, name: 'id' | 'version'): number {
 function incompatible(subject: string, { errors, level }: { errors: readonly string[]; level: string }): RegistryError {
   const details = listed(errors, { max: REPORTED_ERRORS_MAX, separator: '; ' })
   const summary = `Schema being registered is incompatible with an earlier schema for subject "${subject}"`
-  return new RegistryError('INCOMPATIBLE_SCHEMA', `${summary} under compatibility level ${level}. ${details}`)
+  // A connector derives its schema from a table, so its user cannot follow the advice in the details.
+  const advice = `If you cannot change the schema, as after ALTER COLUMN with Debezium, make consumers read each record with its writer's schema, run "ottla schema compatibility ${subject} --set NONE", and restart the producer`
+  return new RegistryError(
+    'INCOMPATIBLE_SCHEMA',
+    `${summary} under compatibility level ${level}. ${details}. ${advice}`,
+  )
 }
 
 function notPermitted(message: string): RegistryError {

@@ -1,12 +1,12 @@
 /**
- * Decides whether a reader schema can read all data of a writer schema, with the same result as Java's
- * `SchemaCompatibility`. That class ignores logical types, so a change that gives the same bytes another meaning is
- * only a warning.
+ * Decides whether a reader schema can read all data of a writer schema, by the rules of Java's `SchemaCompatibility`
+ * and those of `VALUE_RULES`.
  */
 import { PROMOTIONS } from '../avro/avro-match.ts'
-import { errorAt, hasError, mergeFindings, quoted, shortened, type WorkBudget, warningAt } from '../bounded-work.ts'
+import { errorAt, mergeFindings, quoted, shortened, type WorkBudget } from '../bounded-work.ts'
 import type { Finding } from '../definition.ts'
-import { JsonNumber, type JsonObject } from '../json-tree.ts'
+import { JsonNumber } from '../json-tree.ts'
+import { changedMeaning, connectMeaning, decimalMeaning, isChanged } from '../stored-meaning.ts'
 import {
   type AvroRecord,
   type DeclaredType,
@@ -20,14 +20,26 @@ import {
 } from './declared-types.ts'
 
 type Findings = readonly Finding[]
+type Stored = Exclude<DeclaredType, Union>
 
-export function checkAvro(reader: TypeUse, writer: TypeUse, budget: WorkBudget): Findings {
+interface Options {
+  readonly budget: WorkBudget
+  readonly isForward: boolean
+}
+
+/** The rules against changes that Java accepts, although it then reads other values than were written. */
+const VALUE_RULES = ['LOGICAL_TYPE_CHANGED', 'VALUES_NARROWED', 'FIELD_ALIAS_REUSED']
+/** The writer's and the reader's type. */
+const LOSSY_PROMOTIONS = ['int float', 'long float', 'long double', 'bytes string']
+
+export function checkAvro(reader: TypeUse, writer: TypeUse, options: Options): Findings {
   const root = resolve(reader)
-  return new Comparison(budget).compare(reader, writer, 'name' in root ? shortened(root.name.simple) : '')
+  return new Comparison(options).compare(reader, writer, 'name' in root ? shortened(root.name.simple) : '')
 }
 
 class Comparison {
   readonly #budget: WorkBudget
+  readonly #isForward: boolean
   /**
    * The cached findings by reader type and writer type. A pair whose comparison is in progress has no findings, which
    * ends the recursion for recursive types.
@@ -35,8 +47,9 @@ class Comparison {
   readonly #results = new Map<DeclaredType, Map<DeclaredType, Findings>>()
   readonly #branchIndexes = new Map<Union, Map<string, DeclaredType[]>>()
 
-  constructor(budget: WorkBudget) {
+  constructor({ budget, isForward }: Options) {
     this.#budget = budget
+    this.#isForward = isForward
   }
 
   compare(readerUse: TypeUse, writerUse: TypeUse, path: string): Findings {
@@ -60,7 +73,7 @@ class Comparison {
     }
     if ('element' in reader && 'element' in writer)
       return this.compare(reader.element, writer.element, `${path}${reader.kind === 'array' ? '[]' : '{}'}`)
-    const meaning = compareMeaning(reader.properties, writer.properties, path)
+    const meaning = compareValues(reader, writer, path)
     if (!('name' in reader && 'name' in writer)) return meaning
     return mergeFindings([this.#names(reader, writer, path), this.#contents(reader, writer, path), meaning])
   }
@@ -77,7 +90,8 @@ class Comparison {
     for (const key of [...exact, ...keys]) {
       for (const branch of index.get(key) ?? []) {
         const findings = this.compare(branch, writer, path)
-        if (!hasError(findings)) return findings
+        // A decoder takes this branch even if it changes the values.
+        if (findings.every(({ rule }) => VALUE_RULES.includes(rule))) return findings
         closest ??= findings
       }
     }
@@ -117,14 +131,14 @@ class Comparison {
 
   #contents(reader: Named, writer: Named, path: string): Findings {
     if (reader.kind === 'record' && writer.kind === 'record')
-      return mergeFindings(Array.from(reader.fields.values(), (field) => this.#field(field, writer, path)))
+      return mergeFindings(Array.from(reader.fields.values(), (field) => this.#field(field, { reader, writer }, path)))
     if (reader.kind === 'enum' && writer.kind === 'enum') return this.#symbols(reader, writer, path)
     if (reader.kind !== 'fixed' || writer.kind !== 'fixed' || reader.size === writer.size) return []
     const problem = `The reader's ${describe(reader)} has ${reader.size} bytes, but the writer's has ${writer.size}`
     return [this.#error(path, 'FIXED_SIZE_MISMATCH', `${problem}. Keep the size, or add a new field instead`)]
   }
 
-  #field(field: Field, writer: AvroRecord, recordPath: string): Findings {
+  #field(field: Field, { reader, writer }: Record<'reader' | 'writer', AvroRecord>, recordPath: string): Findings {
     this.#budget.spend(1 + field.aliases.length)
     const path = `${recordPath}.${shortened(field.name)}`
     const [written, second] = [field.name, ...field.aliases].flatMap((name) => writer.fields.get(name) ?? [])
@@ -132,7 +146,13 @@ class Comparison {
       const problem = `The name and aliases of the reader's field ${quoted(field.name)} match more than one field in the writer schema`
       return [this.#error(path, 'AMBIGUOUS_FIELD_ALIAS', `${problem}. Remove the alias ${quoted(second.name)}`)]
     }
-    if (written !== undefined) return this.compare(field.type, written.type, path)
+    if (written !== undefined) {
+      const findings = this.compare(field.type, written.type, path)
+      if (written.name === field.name || !reader.fields.has(written.name)) return findings
+      const problem = `The reader has a field ${quoted(written.name)}, and also that alias of ${quoted(field.name)}`
+      const advice = 'so decoders differ in which gets the value. Give the new field another name'
+      return [...findings, this.#error(path, 'FIELD_ALIAS_REUSED', `${problem}, ${advice}`)]
+    }
     if (field.default !== undefined) return []
     const problem = `The reader's field ${quoted(field.name)} is missing from the writer schema and has no default`
     const advice = 'Add a default value or, if the field was renamed, add the writer\'s field name to its "aliases"'
@@ -140,12 +160,15 @@ class Comparison {
   }
 
   #symbols(reader: Enum, writer: Enum, path: string): Findings {
-    if (reader.default !== undefined) return []
+    if (reader.default !== undefined && this.#isForward) return []
     this.#budget.spend(writer.symbols.size)
     const missing = [...writer.symbols].filter((symbol) => !reader.symbols.has(symbol))
     if (missing.length === 0) return []
     const problem = `The reader's ${describe(reader)} lacks the writer's symbols ${shortened(missing.join(', '))}`
-    return [this.#error(path, 'MISSING_ENUM_SYMBOLS', `${problem}. Add them, or give the reader's enum a "default"`)]
+    if (reader.default !== undefined)
+      return [this.#error(path, 'VALUES_NARROWED', `${problem}, and would read them as ${reader.default}. Keep them`)]
+    const advice = this.#isForward ? 'First register a version whose enum has a "default"' : 'Keep them'
+    return [this.#error(path, 'MISSING_ENUM_SYMBOLS', `${problem}. ${advice}`)]
   }
 
   #error(path: string, rule: string, message: string): Finding {
@@ -159,20 +182,29 @@ function aliasesOf({ name, aliases }: Named): string[] {
   return aliases.filter(({ namespace }) => namespace !== '' || name.namespace === '').map(({ full }) => full)
 }
 
-function compareMeaning(reader: JsonObject, writer: JsonObject, path: string): Findings {
-  const read = meaningOf(reader)
-  const written = meaningOf(writer)
-  if (read === written) return []
-  // Adding or removing a date or UUID logical type is harmless, but the bytes of a decimal are meaningless without its
-  // scale.
-  if ((read === null || written === null) && !(read ?? written)!.startsWith('decimal')) return []
-  const problem = `The writer's ${written ?? 'plain value'} is read as ${read ?? 'a plain value'} without conversion`
-  return [warningAt(path, 'LOGICAL_TYPE_CHANGED', `${problem}, which changes its value. Add a new field instead`)]
+/** Finds the changes between two types that Java resolves, but after which it reads other values. */
+function compareValues(reader: Stored, writer: Stored, path: string): Findings {
+  const [read, written] = [meaningOf(reader), meaningOf(writer)]
+  if (isChanged(written, read))
+    return [changedMeaning(path, { written: written ?? writer.kind, read: read ?? reader.kind })]
+  const [now, before] = [precisionOf(reader), precisionOf(writer)]
+  if (now < before && before < Infinity) {
+    const message = `The reader's decimal has ${now} digits, but the writer's has ${before}. Keep the precision`
+    return [errorAt(path, 'VALUES_NARROWED', message)]
+  }
+  if (!LOSSY_PROMOTIONS.includes(`${writer.kind} ${reader.kind}`)) return []
+  const problem = `The reader's type ${reader.kind} cannot hold every value of the writer's type ${writer.kind}`
+  return [errorAt(path, 'VALUES_NARROWED', `${problem}. Use a union of both types, or add a new field instead`)]
 }
 
-function meaningOf(properties: JsonObject): string | null {
+function meaningOf({ kind, properties }: Stored): string | null {
   const name = properties.get('logicalType')
-  if (typeof name !== 'string') return null
-  const scale = properties.get('scale')
-  return name === 'decimal' ? `decimal with scale ${scale instanceof JsonNumber ? scale.text : 0}` : shortened(name)
+  if (kind === 'string') return null
+  if (typeof name !== 'string') return connectMeaning(properties.get('connect.name'), properties)
+  return name === 'decimal' ? decimalMeaning(properties.get('scale')) : shortened(name)
+}
+
+function precisionOf({ properties }: Stored): number {
+  const precision = properties.get('logicalType') === 'decimal' ? properties.get('precision') : undefined
+  return precision instanceof JsonNumber ? Number(precision.text) : Infinity
 }

@@ -100,19 +100,56 @@ test('treats type promotions, aliases, defaults and recursive types as compatibl
   assert.deepEqual(findings(record({ next: ['null', 'Order'] }), record({ next: ['Order'], id: 'int' })), [])
 })
 
-test('reports a changed decimal scale or timestamp unit as a warning', () => {
-  const decimal = (scale: number): object => ({ type: 'bytes', logicalType: 'decimal', precision: 9, scale })
-  const time = (unit: string): object => ({ type: 'long', logicalType: `timestamp-${unit}` })
-  assert.deepEqual(findings(['null', decimal(4)], decimal(2)), ['warning LOGICAL_TYPE_CHANGED'])
-  assert.deepEqual(findings(time('micros'), time('millis')), ['warning LOGICAL_TYPE_CHANGED'])
-  assert.deepEqual(findings(time('millis'), 'long'), [])
+test('rejects a change after which stored values mean something else', () => {
+  const decimal = (scale: number, precision = 9) => ({ type: 'bytes', logicalType: 'decimal', precision, scale })
+  const time = (unit: string) => ({ type: 'long', logicalType: `timestamp-${unit}` })
+  const connect = (name: string, type = 'long') => ({ type, 'connect.name': `io.debezium.time.${name}` })
+  const changes: [writer: unknown, reader: unknown, rule?: string][] = [
+    [decimal(2), ['null', decimal(4)], 'LOGICAL_TYPE_CHANGED'],
+    [decimal(2), 'bytes', 'LOGICAL_TYPE_CHANGED'],
+    ['bytes', decimal(2), 'LOGICAL_TYPE_CHANGED'],
+    [time('millis'), time('micros'), 'LOGICAL_TYPE_CHANGED'],
+    [
+      { type: 'int', logicalType: 'date' },
+      [{ type: 'int', logicalType: 'time-millis' }, 'long'],
+      'LOGICAL_TYPE_CHANGED',
+    ],
+    [connect('Timestamp'), connect('MicroTimestamp'), 'LOGICAL_TYPE_CHANGED'],
+    [connect('Date', 'int'), connect('MicroDuration'), 'LOGICAL_TYPE_CHANGED'],
+    [decimal(2), decimal(2, 8), 'VALUES_NARROWED'],
+    ['long', 'double', 'VALUES_NARROWED'],
+    ['long', 'float', 'VALUES_NARROWED'],
+    ['int', 'float', 'VALUES_NARROWED'],
+    ['bytes', 'string', 'VALUES_NARROWED'],
+    ['long', ['long', 'double']],
+    ['long', time('millis')],
+    [time('millis'), 'long'],
+    [decimal(2), decimal(2)],
+    [decimal(2), decimal(2, 18)],
+    [connect('MicroTimestamp'), { type: 'long', logicalType: 'local-timestamp-micros' }],
+    [
+      { type: 'string', logicalType: 'char' },
+      { type: 'string', logicalType: 'varchar' },
+    ],
+  ]
+  for (const [writer, reader, rule] of changes)
+    assert.deepEqual(findings(reader, writer), rule ? [`error ${rule}`] : [], JSON.stringify([writer, reader]))
 })
 
-test('a changed decimal scale is incompatible', (t) => {
-  const decimal = (scale: number): object => ({ type: 'bytes', logicalType: 'decimal', precision: 9, scale })
-  const found = findings(decimal(4), decimal(2))
-  t.todo('A changed decimal scale or timestamp unit passes the schema check')
-  assert.deepEqual(found, ['error LOGICAL_TYPE_CHANGED'])
+test('the default of an enum stands in for later symbols, but not for stored ones', () => {
+  const [few, all] = ['NEW', 'NEW PAID'].map((symbols) =>
+    avro({ type: 'enum', name: 'S', symbols: symbols.split(' '), default: 'NEW' }),
+  )
+  assert.deepEqual(few!.checkCanRead(all!, { policy: 'STRICT', isForward: true }), [])
+  assert.match(few!.checkCanRead(all!, { policy: 'STRICT' })[0]!.message, /symbols PAID, and would read them as NEW/)
+})
+
+test('rejects a new field whose name is the alias of a renamed one', () => {
+  const fields = [
+    { name: 'old', type: 'int', aliases: ['id'] },
+    { name: 'id', type: 'int', default: 0 },
+  ]
+  assert.deepEqual(findings({ ...record({}), fields }, record({ id: 'int' })), ['error FIELD_ALIAS_REUSED Order.old'])
 })
 
 test('checks large unions and exponentially expanding types within the work budget', () => {

@@ -2,6 +2,7 @@
 import { assert } from '@ottla/base'
 import { checkWithinBudget, parseReference, WorkBudget } from '../bounded-work.ts'
 import {
+  type CompatibilityOptions,
   type Finding,
   InvalidSchemaError,
   type ParseOptions,
@@ -74,9 +75,9 @@ class AvroDefinition implements SchemaDefinition {
     return name.toLowerCase() === 'resolved' ? this.#print([], false) : this.text
   }
 
-  checkCanRead(writer: SchemaDefinition): Finding[] {
+  checkCanRead(writer: SchemaDefinition, { isForward = false }: CompatibilityOptions): Finding[] {
     assert(writer instanceof AvroDefinition, 'the writer must be an Avro schema')
-    return checkWithinBudget((budget) => checkAvro(this.#root, writer.#root, budget))
+    return checkWithinBudget((budget) => checkAvro(this.#root, writer.#root, { budget, isForward }))
   }
 
   #print(referenced: readonly string[], isNormalized: boolean): string {

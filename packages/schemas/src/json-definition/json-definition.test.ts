@@ -220,3 +220,23 @@ test('a $ref resolves to the same schema as in ajv and the client, in any order 
   assert.deepEqual(counterexamples, [])
   assert.ok(counts.compared > 10 && counts.rejected > 10)
 })
+
+test('rejects another unit, scale or width of a type of Kafka Connect, wherever it is', () => {
+  const time = (name: string) => ({ type: 'integer', title: `io.debezium.time.${name}`, 'connect.type': 'int64' })
+  const integer = (type: string) => ({ type: 'integer', 'connect.type': type })
+  const decimal = (type: string, scale: string) => {
+    return { type, title: 'org.apache.kafka.connect.data.Decimal', 'connect.parameters': { scale } }
+  }
+  const nested = (items: object) =>
+    closed({ a: { additionalProperties: { items }, anyOf: [true, { items: { $ref: '#' } }] } })
+  assert.deepEqual(change(nested(time('Timestamp')), nested(time('MicroTimestamp'))), [
+    'error LOGICAL_TYPE_CHANGED #/properties/a/additionalProperties/items',
+  ])
+  assert.deepEqual(change(decimal('string', '2'), decimal('string', '4')), ['error LOGICAL_TYPE_CHANGED #'])
+  assert.deepEqual(change(decimal('string', '2'), { type: 'string' }), ['error LOGICAL_TYPE_CHANGED #'])
+  assert.deepEqual(change(integer('int64'), integer('int32')), ['error VALUES_NARROWED #'])
+  assert.deepEqual(change(integer('int32'), { anyOf: [integer('int16'), integer('int32')] }), [])
+  assert.deepEqual(change(decimal('number', '2'), decimal('number', '4')), [])
+  assert.deepEqual(change(integer('int64'), time('Timestamp')), [])
+  assert.deepEqual(change(time('Timestamp'), integer('int64')), [])
+})

@@ -1,6 +1,6 @@
 /** Implements the registry's operations on a JSON Schema: validation, printing and compatibility checks. */
 import { assert } from '@ottla/base'
-import { checkWithinBudget, parseReference, quoted, WorkBudget } from '../bounded-work.ts'
+import { checkWithinBudget, mergeFindings, parseReference, quoted, WorkBudget } from '../bounded-work.ts'
 import {
   type CompatibilityOptions,
   type Finding,
@@ -13,6 +13,7 @@ import { isObject, type JsonValue, printJson, readJson, sortKeys } from '../json
 import { decimalOf, printDecimal } from './decimal.ts'
 import { JsonComparison } from './json-compatibility.ts'
 import type { Draft } from './keywords.ts'
+import { checkMeanings } from './meaning-rules.ts'
 import { SchemaGraph } from './schema-graph.ts'
 import { declaredDraft, uriOfReference } from './schema-index.ts'
 import type { Subschema } from './subschema.ts'
@@ -33,7 +34,7 @@ export function parseJsonDefinition(
     parseReference(reference, budget, () => graph.add(readJson(reference.text), reference.name, draft))
   const root = graph.add(json, '', draft)
   graph.link(root)
-  return new JsonDefinition(json, root)
+  return new JsonDefinition(json, root, graph)
 }
 
 /**
@@ -59,13 +60,15 @@ class JsonDefinition implements SchemaDefinition {
   readonly text: string
   readonly warnings = []
   readonly #root: Subschema
+  readonly #hasConnectTypes: boolean
 
-  constructor(json: JsonValue, root: Subschema) {
+  constructor(json: JsonValue, root: Subschema, { hasConnectTypes }: SchemaGraph) {
     this.text = printJson(json, { printNumber: (number) => printDecimal(decimalOf(number)) })
     // Printing can lengthen a number or raise its exponent, and the stored text must also be within the parser's
     // limits.
     readJson(this.text)
     this.#root = root
+    this.#hasConnectTypes = hasConnectTypes
   }
 
   normalizedText(): string {
@@ -94,7 +97,9 @@ class JsonDefinition implements SchemaDefinition {
     assert(writer instanceof JsonDefinition, 'the writer must be a JSON Schema')
     return checkWithinBudget((budget) => {
       const comparison = new JsonComparison(budget, options)
-      return comparison.compare(this.#root, comparison.written([writer.#root]))
+      const meanings =
+        this.#hasConnectTypes || writer.#hasConnectTypes ? checkMeanings(this.#root, writer.#root, budget) : []
+      return mergeFindings([meanings, comparison.compare(this.#root, comparison.written([writer.#root]))])
     })
   }
 }

@@ -6,6 +6,7 @@ import { quoted, shortened, type WorkBudget } from '../bounded-work.ts'
 import { isObject, type JsonObject, type JsonValue, printJson } from '../json-tree.ts'
 import { readAssertions } from './assertions.ts'
 import { type Draft, formOf, isSchema } from './keywords.ts'
+import { connectTypeOf } from './meaning-rules.ts'
 import { fragmentOf, type Resource, SchemaIndex } from './schema-index.ts'
 import { appliedInPlace, childPath, invalidJsonSchema, newSubschema, type Subschema } from './subschema.ts'
 import { replaceUnevaluated } from './unevaluated.ts'
@@ -21,6 +22,7 @@ const LINK_KEYWORDS = ['$ref', '$recursiveRef', '$dynamicRef']
 const META_SCHEMA = /^https?:\/\/json-schema\.org\/(draft-0[467]|draft\/(2019-09|2020-12))\/schema#?$/
 
 export class SchemaGraph {
+  hasConnectTypes = false
   readonly #budget: WorkBudget
   readonly #index: SchemaIndex
   readonly #subschemas = new Map<JsonObject, Subschema>()
@@ -61,7 +63,8 @@ export class SchemaGraph {
     if (known !== undefined) return known
     const resource = this.#index.resourceOf(json, around)
     const keywords = validKeywords(json, path, resource.draft)
-    const schema = newSubschema(path)
+    const schema = newSubschema(path, { connect: connectTypeOf(json) })
+    this.hasConnectTypes ||= schema.connect !== undefined
     this.#subschemas.set(json, schema)
     readAssertions(schema, keywords, (child, pathOfChild) => this.#read(child, pathOfChild, resource))
     this.#noteNames(schema, keywords, resource)

@@ -1,6 +1,6 @@
 /**
  * A JSON Schema as a graph of subschemas, in a draft-independent form. It contains the assertions, but no annotations
- * except `default`.
+ * except `default` and the types of Kafka Connect.
  */
 import { shortened, type WorkBudget } from '../bounded-work.ts'
 import { InvalidSchemaError } from '../definition.ts'
@@ -23,6 +23,12 @@ export interface Limit {
   readonly isExclusive: boolean
 }
 
+/** A type of Kafka Connect: what it stands for, such as `timestamp-micros`, and its width. */
+export interface ConnectType {
+  readonly meaning: string | null
+  readonly bits?: number | undefined
+}
+
 export interface Subschema {
   /**
    * A JSON pointer as a URI fragment. If the subschema is in a referenced schema, it is prefixed with the reference
@@ -43,6 +49,7 @@ export interface Subschema {
    */
   describesValue?: boolean
   hasDefault?: boolean
+  connect?: ConnectType | undefined
   limits: Limit[]
   multipleOf?: Decimal
   pattern?: string

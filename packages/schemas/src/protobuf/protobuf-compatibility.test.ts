@@ -21,15 +21,18 @@ function assertChanges(header: string, changes: readonly Change[]): void {
   }
 }
 
-test('matches fields by number, and treats types with the same wire encoding as compatible', () => {
+test('matches fields by number, and lets a type become a wider one with the same encoding', () => {
   assertChanges('syntax = "proto3";', [
     ['int32 a = 1; string b = 2;', 'int64 renamed = 1; bool c = 3;', ''],
     [
       'E a = 1; sint32 b = 2; string c = 3; fixed32 d = 4;',
-      'bool a = 1; sint64 b = 2; bytes c = 3; sfixed32 d = 4;',
+      'int32 a = 1; sint64 b = 2; bytes c = 3; fixed32 d = 4;',
       '',
     ],
-    ['int32 a = 1;', 'sint32 a = 1;', 'FIELD_SCALAR_KIND_CHANGED'],
+    ['int32 a = 1; uint32 b = 2; bool c = 3;', 'E a = 1; int64 b = 2; uint32 c = 3;', ''],
+    ...['int32 sint32', 'int64 int32', 'int32 uint32', 'uint64 int64', 'E bool', 'fixed32 sfixed32', 'bytes string']
+      .map((types) => types.split(' '))
+      .map(([writer, reader]): Change => [`${writer} a = 1;`, `${reader} a = 1;`, 'FIELD_SCALAR_KIND_CHANGED']),
     ['float a = 1;', 'double a = 1;', 'FIELD_SCALAR_KIND_CHANGED'],
     ['bytes a = 1;', 'B a = 1;', 'FIELD_KIND_CHANGED'],
     ['B a = 1;', 'C a = 1;', 'FIELD_NAMED_TYPE_CHANGED'],
@@ -46,7 +49,7 @@ test('allows only wire-compatible changes of field labels', () => {
   assertChanges('syntax = "proto3";', [
     ['int32 a = 1; string b = 2;', 'optional int32 a = 1; repeated string b = 2;', ''],
     ['int32 a = 1;', 'repeated int32 a = 1;', 'FIELD_NUMERIC_LABEL_CHANGED'],
-    ['repeated string a = 1;', 'string a = 1;', 'warning FIELD_LABEL_CHANGED'],
+    ['repeated string a = 1;', 'string a = 1;', 'FIELD_LABEL_CHANGED'],
   ])
   assertChanges('syntax = "proto2";', [
     ['', 'required string a = 1;', 'REQUIRED_FIELD_ADDED'],
@@ -66,8 +69,60 @@ test('rejects removing a field from a oneof, or moving independent fields into o
     [`oneof o { ${a} ${b} }`, `oneof renamed { ${a} ${b} }`, ''],
     [`oneof o { ${a} ${b} }`, `oneof o { ${a} }`, 'ONEOF_FIELD_REMOVED'],
     [`${a} optional ${b}`, `oneof o { ${a} ${b} }`, 'MULTIPLE_FIELDS_MOVED_TO_ONEOF'],
+    [`oneof p { ${a} } oneof q { ${b} }`, `oneof o { ${a} ${b} }`, 'MULTIPLE_FIELDS_MOVED_TO_ONEOF'],
     [`${a} oneof o { ${b} }`, `oneof o { ${a} ${b} }`, 'FIELD_MOVED_TO_EXISTING_ONEOF'],
   ])
+})
+
+test('a name may move only to an unused number, and must leave a reserved one', () => {
+  const status = (values: string): string => `enum S { NEW = 0; ${values} }`
+  assertChanges('syntax = "proto3";', [
+    ['string email = 2;', 'string name = 2; string email = 3;', 'NUMBER_CHANGED'],
+    ['string email = 2;', 'string email = 3;', 'NUMBER_CHANGED'],
+    ['string email = 2;', 'reserved 1; string email = 3;', 'NUMBER_CHANGED'],
+    ['string a = 1; string b = 2;', 'reserved 1; string a = 2;', 'NUMBER_CHANGED'],
+    ['string email = 2;', 'reserved 2; string email = 3;', ''],
+    [status('PAID = 1;'), status('VOID = 1; PAID = 2;'), 'NUMBER_CHANGED'],
+    [status('PAID = 1;'), status('reserved 1; PAID = 2;'), ''],
+    [status('PAID = 1;'), status('SETTLED = 1; VOID = 2;'), ''],
+    [status('PAID = 1;'), status(''), 'ENUM_VALUE_REMOVED'],
+    [`${status('')} S s = 1;`, 'enum State { STATE_NEW = 0; } State s = 1;', ''],
+    [`${status('')} E s = 1;`, `${status('')} S s = 1;`, 'FIELD_NAMED_TYPE_CHANGED'],
+    ['E s = 1;', 'enum S { X = 0; Y = 1; } S s = 1;', ''],
+    [
+      `${status('A = 1; B = 2;')} S s = 1;`,
+      'enum T { NEW = 0; B = 1; A = 2; } T s = 1;',
+      'NUMBER_CHANGED,NUMBER_CHANGED',
+    ],
+  ])
+})
+
+test('rejects a change of what an omitted field or an enum value is read as', () => {
+  const status = (values: string): string => `enum S { ${values} } optional S s = 1;`
+  assertChanges('syntax = "proto2";', [
+    ['optional int32 a = 1 [default = 5];', 'optional int32 a = 1;', 'FIELD_DEFAULT_CHANGED'],
+    ['optional string a = 1;', 'optional string a = 1 [default = "0"];', 'FIELD_DEFAULT_CHANGED'],
+    ['optional int32 a = 1 [default = 0];', 'optional int32 a = 1;', ''],
+    ['optional bool a = 1 [default = false];', 'optional bool a = 1;', ''],
+    ['optional int32 a = 1;', 'optional E a = 1;', 'FIELD_SCALAR_KIND_CHANGED'],
+    [status('NEW = 1; PAID = 2;'), status('PAID = 2; NEW = 1;'), 'FIELD_DEFAULT_CHANGED'],
+    [status('NEW = 1; PAID = 2;'), status('NEW = 1;'), 'ENUM_VALUE_REMOVED'],
+    [status('NEW = 1; PAID = 2;'), status('NEW = 1; reserved 2;'), ''],
+    [status('NEW = 1; PAID = 2;'), status('OPEN = 1; SETTLED = 2;'), ''],
+  ])
+})
+
+test('an earlier version may lack an enum value, and have a field at a number that is reserved since', () => {
+  const forward = (earlier: string, later: string): string => {
+    const [reader, writer] = [earlier, later].map((body) => parseDefinition('PROTOBUF', `message A { ${body} }`))
+    return rulesOf(reader!.checkCanRead(writer!, { policy: 'STRICT', isForward: true }))
+  }
+  assert.equal(forward('enum S { NEW = 1; }', 'enum S { NEW = 1; PAID = 2; }'), '')
+  assert.equal(forward('optional int32 a = 1;', 'reserved 1; optional int32 a = 2;'), '')
+  assert.equal(
+    forward('optional int32 a = 1; optional int32 b = 2;', 'reserved 1; optional int32 a = 2;'),
+    'NUMBER_CHANGED',
+  )
 })
 
 test('allows reordering messages, but not changing the package', () => {

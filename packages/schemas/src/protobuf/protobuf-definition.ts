@@ -7,6 +7,7 @@ import { toBinary } from '@bufbuild/protobuf'
 import { type DescriptorProto, FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { assert, getOrInsert } from '@ottla/base'
 import {
+  type CompatibilityOptions,
   type Finding,
   InvalidSchemaError,
   type ParseOptions,
@@ -95,9 +96,9 @@ class ProtobufDefinition implements SchemaDefinition {
     return Buffer.from(toBinary(FileDescriptorProtoSchema, this.#schema.file.proto)).toString('base64')
   }
 
-  checkCanRead(writer: SchemaDefinition): Finding[] {
+  checkCanRead(writer: SchemaDefinition, { isForward = false }: CompatibilityOptions): Finding[] {
     assert(writer instanceof ProtobufDefinition, 'the writer must be a Protobuf schema')
-    return compatibilityFindings(this.#schema, writer.#schema)
+    return compatibilityFindings(this.#schema, writer.#schema, { isForward })
   }
 
   #runtimeText(): string {
