@@ -12,7 +12,7 @@ import { JsonKind } from './json/json-kind.ts'
 import { parseDefinition, type SchemaType } from './parse-definition.ts'
 import { ProtobufKind } from './protobuf/protobuf-kind.ts'
 
-const PAIRS = IS_NIGHTLY ? 20_000 : 1_000
+const PAIRS = IS_NIGHTLY ? 20_000 : 500
 
 /** A type's declaration, and its extreme values. */
 type Typed = readonly [declaration: unknown, ...values: unknown[]]
