@@ -148,7 +148,7 @@ function changed(old: readonly Field[], { random, types }: { random: Random; typ
   const at = pick(random, [...old.keys()])
   const field = fields[at]!
   const near = types.indexOf(field.type) + pick(random, [-3, -2, -1, 1, 2, 3])
-  const added = { name: 'added', type: pick(random, types) }
+  const added: Field = { name: 'added', type: pick(random, types) }
   const retyped = () => fields.with(at, { ...field, type: types.at(near % types.length)! })
   return pick(random, [
     ...[retyped, retyped, retyped, retyped],

@@ -135,9 +135,9 @@ test('a version that changes stored values is rejected with a way on, unless it 
   await register(state, 'a', time('millis'))
   const message = /timestamp-millis is read as timestamp-micros.*"ottla schema compatibility a --set NONE"/
   await assert.rejects(register(state, 'a', time('micros')), { kind: 'INCOMPATIBLE_SCHEMA', message })
-  apply(state, [{ kind: 'mode', subject: 'a', value: 'IMPORT' }])
+  apply(state, [{ kind: 'mode', scope: 'a', value: 'IMPORT' }])
   await register(state, 'a', { ...time('micros'), id: 7 })
-  apply(state, [{ kind: 'mode', subject: 'a', value: 'READWRITE' }])
+  apply(state, [{ kind: 'mode', scope: 'a', value: 'READWRITE' }])
   assert.deepEqual([await register(state, 'a', time('millis')), await register(state, 'a', time('micros'))], [1, 7])
 })
 
@@ -146,7 +146,7 @@ test('at the level FULL, an enum with a default may gain a symbol, but not lose 
     schema: JSON.stringify({ type: 'enum', name: 'S', symbols, default: 'NEW' }),
   })
   const state = new RegistryState()
-  apply(state, [{ kind: 'config', subject: 'a', value: { compatibilityLevel: 'FULL' } }])
+  apply(state, [{ kind: 'config', scope: 'a', value: { compatibilityLevel: 'FULL' } }])
   await register(state, 'a', status('NEW'))
   await register(state, 'a', status('NEW', 'PAID', 'VOID'))
   await assert.rejects(register(state, 'a', status('NEW', 'VOID')), /would read them as NEW/)
