@@ -53,6 +53,24 @@ describe('MemoryNetwork', () => {
     assert.deepEqual(server.received, ['a', 'b'])
   })
 
+  for (const [name, fault, received, attempt] of [
+    ['block() cuts the connections that one host opens', (net) => net.block('one', 'two'), [0, 2], 'ETIMEDOUT'],
+    ['block() spares the connections that the other host opens', (net) => net.block('two', 'one'), [2, 2], 'open'],
+    ['silence() cuts established connections permanently', (net) => net.silence('two', 'one'), [0, 0], 'open'],
+  ] as [string, (network: MemoryNetwork) => void, receivedBeforeAndAfterHealing: number[], string][]) {
+    test(name, async () => {
+      const { time, network, client, server } = await twoHosts()
+      fault(network)
+      for (const { connection } of [client, server]) connection.write([Buffer.from('a')])
+      const connecting = network.join('one').connect({ host: 'two', port: 9092, timeoutMs: 100 })
+      const outcome = await time.until(connecting.then((opened) => end(opened) && 'open').catch(({ code }) => code))
+      const before = client.received.length + server.received.length
+      network.heal('one', 'two')
+      await time.settle()
+      assert.deepEqual([[before, client.received.length + server.received.length], outcome], [received, attempt])
+    })
+  }
+
   test('slow() delays bytes in one direction and preserves their order', async () => {
     const { time, network, client, server } = await twoHosts()
     network.slow('one', 'two', 50)

@@ -5,6 +5,8 @@
  *
  * Faults:
  * - `cut` partitions two hosts until `heal`. New connections time out. `cutOneWay` blocks one direction.
+ * - `block` cuts only the connections that one host opens to another, as a firewall does.
+ * - `silence` cuts the established connections between two hosts permanently. New connections work.
  * - `slow` delays the bytes.
  * - `reset` breaks the connections between two hosts for both sides. Bytes in flight are lost.
  * - `giveUp` breaks the connections for one side. Bytes that it has sent still arrive.
@@ -47,6 +49,10 @@ export class MemoryNetwork {
   /** The pending connection attempts, such as those that wait for a network partition to heal. */
   readonly #attempts = new Set<() => void>()
   readonly #cuts = new Set<string>()
+  /** The directions in which connections cannot be opened or used. */
+  readonly #blocks = new Set<string>()
+  /** The ends whose bytes never arrive. */
+  readonly #silenced = new WeakSet<MemoryConnection>()
   /** For each direction, a function that returns the next delay in ms. */
   readonly #delays = new Map<string, () => number>()
   #portNext = EPHEMERAL_PORT_FIRST
@@ -73,6 +79,18 @@ export class MemoryNetwork {
   /** Blocks traffic from `from` to `to`, but not in the other direction. New connections time out. */
   cutOneWay(from: string, to: string): void {
     this.#cuts.add(directionKey(from, to))
+  }
+
+  /** Drops all traffic of the connections that `client` opens to `server`, including the established ones. */
+  block(client: string, server: string): void {
+    this.#blocks.add(directionKey(client, server))
+  }
+
+  /** Drops all traffic of the established connections between two hosts, as a firewall does that has forgotten them. */
+  silence(host: string, other: string): void {
+    for (const connection of this.#connections) {
+      if (connection.localHost === host && connection.remoteAddress === other) this.#silenced.add(connection)
+    }
   }
 
   /**
@@ -103,7 +121,10 @@ export class MemoryNetwork {
   }
 
   heal(host: string, other = '*'): void {
-    for (const name of [directionKey(host, other), directionKey(other, host)]) this.#delays.delete(name)
+    for (const name of [directionKey(host, other), directionKey(other, host)]) {
+      this.#delays.delete(name)
+      this.#blocks.delete(name)
+    }
     for (const name of [pairName(host, other), directionKey(host, other), directionKey(other, host)])
       this.#cuts.delete(name)
     for (const connection of this.#connections) connection.scheduleBoth()
@@ -155,6 +176,7 @@ export class MemoryNetwork {
     const { promise, resolve, reject } = deferred<Connection>()
     const attempt = () => {
       if (this.#isPartitioned(localHost, host) || this.#isPartitioned(host, localHost)) return
+      if (this.#isBlocked(localHost, host)) return
       this.#attempts.delete(attempt)
       const listener = this.#listeners.get(`${host}:${port}`)
       if (listener !== undefined) resolve(this.#join(localHost, { host, port, listener }))
@@ -180,10 +202,12 @@ export class MemoryNetwork {
   }
 
   #join(clientHost: string, server: { host: string; port: number; listener: Listener }): Connection {
+    const isDropped = (): boolean =>
+      this.#isBlocked(clientHost, server.host) || this.#silenced.has(client) || this.#silenced.has(accepted)
     const pair: ConnectionPair = {
       timers: this.#timers,
       random: this.#random,
-      isPartitioned: (from, to) => this.#isPartitioned(from, to),
+      isPartitioned: (from, to) => this.#isPartitioned(from, to) || isDropped(),
       distanceMs: (from, to) => (from === to ? 0 : this.#distanceMs(from, to)),
       delayMs: (from, to) => this.#delayMs(from, to),
       closed: (connection) => void this.#connections.delete(connection),
@@ -208,6 +232,10 @@ export class MemoryNetwork {
   /** The extra delay injected by `slow`. */
   #delayMs(from: string, to: string): number {
     return this.#delays.size === 0 ? 0 : (this.#delays.get(directionKey(from, to))?.() ?? 0)
+  }
+
+  #isBlocked(client: string, server: string): boolean {
+    return this.#blocks.size > 0 && this.#blocks.has(directionKey(client, server))
   }
 
   #isPartitioned(from: string, to: string): boolean {
