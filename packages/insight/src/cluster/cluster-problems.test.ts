@@ -206,6 +206,31 @@ test('a broker to which others cannot connect is one error, and different settin
   )
 })
 
+test('a failed connection names the partitions that it keeps from being replicated, those of users first', () => {
+  const topic = (name: string, leaders: number[], replicas = [1, 2, 3]) => {
+    const state = { leaderEpoch: 0, replicas, isr: replicas, offlineReplicas: [], error: 'NONE' as const }
+    const partitions = leaders.map((leader, partition) => ({ partition, leader, ...state }))
+    return { name, topicId: '', isInternal: name.startsWith('__'), error: null, partitions }
+  }
+  const topics = [topic('__consumer_offsets', [1, 1, 1, 1]), topic('a', [1, 2, 3, 1]), topic('b', [1], [1, 3])]
+  const message = 'Cannot connect. Check it'
+  const failures = [1, 4].map((id) => ({
+    nodeId: 2,
+    task: 'peer-connection',
+    subject: `broker ${id}`,
+    message,
+    durationMs: 1,
+  }))
+  const problems = problemsOf({ topics, brokers: [], directories: [], silent: [], failures })
+  assert.deepEqual(
+    problems.flatMap(({ kind, message }) => (kind === 'peer-connection' ? message : [])),
+    [
+      'Broker 2: Cannot connect. This stops the replication of a-0, a-3, __consumer_offsets-0, __consumer_offsets-1, __consumer_offsets-2 (and 1 more).',
+      'Broker 2: Cannot connect.',
+    ],
+  )
+})
+
 test('other brokers are promised to serve only if each partition has a leader and a replica in sync elsewhere', () => {
   for (const [leader, replicas, isr, isServed] of [
     [0, [0, 1], [0], true],

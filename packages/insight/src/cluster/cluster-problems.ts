@@ -30,6 +30,7 @@ const DISK_SHARE_EMPTY = 0.05
  * all.
  */
 const TOPICS_NAMED_MAX = 5
+const PARTITIONS_NAMED_MAX = 5
 
 /**
  * The tasks that are conditions of the broker itself. Their message has the problem in its first sentence, and then the
@@ -280,7 +281,7 @@ function brokersWithOfflineLogs(topics: readonly TopicDescription[]): number[] {
 }
 
 /** Yields one problem per failing task, even if the task fails on several brokers or for several resources. */
-function* failingTasks({ failures = [] }: Found): Generator<Finding> {
+function* failingTasks({ topics, failures = [] }: Found): Generator<Finding> {
   const withoutStore = new Set(failures.flatMap(({ task, nodeId }) => (task === 'metadata-store' ? [nodeId] : [])))
   // These follow from the store's outage, and need no remedy of their own.
   const symptoms = ['log-deletion', 'metadata-member', 'peer-connection']
@@ -293,8 +294,11 @@ function* failingTasks({ failures = [] }: Found): Generator<Finding> {
     const durationMs = Math.max(...all.map((one) => one.durationMs))
     if (task === 'metadata-member' || task === 'peer-connection') {
       const prefix = task === 'metadata-member' ? 'etcd member ' : ''
-      for (const [peer, own] of Map.groupBy(all, (one) => one.subject))
-        yield { ...conditionOf(task, own), subject: `${prefix}${peer}`, durationMs: own[0]!.durationMs }
+      for (const [peer, own] of Map.groupBy(all, (one) => one.subject)) {
+        const condition = conditionOf(task, own)
+        const message = condition.message + (task === 'peer-connection' ? acrossLink(topics, own) : '')
+        yield { ...condition, message, subject: `${prefix}${peer}`, durationMs: own[0]!.durationMs }
+      }
       continue
     }
     if (CONDITIONS.has(task)) {
@@ -312,6 +316,16 @@ function* failingTasks({ failures = [] }: Found): Generator<Finding> {
       durationMs,
     }
   }
+}
+
+/** Names the partitions that these brokers cannot replicate, because the peer is their leader. Users' topics come first. */
+function acrossLink(topics: readonly TopicDescription[], failures: readonly TaskFailure[]): string {
+  const isAffected = ({ leader, replicas }: TopicDescription['partitions'][number]): boolean =>
+    failures.some(({ nodeId, subject }) => subject === `broker ${leader}` && replicas.includes(nodeId))
+  const names = topics
+    .toSorted((a, b) => Number(a.isInternal) - Number(b.isInternal))
+    .flatMap(({ name, partitions }) => partitions.filter(isAffected).map(({ partition }) => `${name}-${partition}`))
+  return names.length === 0 ? '' : ` This stops the replication of ${listed(names, { max: PARTITIONS_NAMED_MAX })}.`
 }
 
 function conditionOf(task: string, all: readonly TaskFailure[]): Finding {
