@@ -22,6 +22,8 @@ async function cutOff(seed: string, count: number, brokerCount = 3) {
     cluster,
     controllerId,
     heal: () => network.heal(addressOf(controllerId).host, host),
+    reports: () =>
+      [...cluster.image.sessions].flatMap(([id, one]) => (one.unreachable ? `${id}: ${one.unreachable}` : [])),
     async create(name: string, timeoutMs: number) {
       const topics = [{ name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }]
       const startMs = time.monotonicMs()
@@ -48,27 +50,31 @@ for (const seed of ['first', 'second', 'third']) {
     assert.ok(image.controllerEpoch > controllerEpoch)
     assert.notEqual(image.controllerId, w.controllerId)
     assert.deepEqual(image.sessions.get(w.controllerId), sessions.get(w.controllerId), 'It remains a broker')
-    assert.equal(image.silentReports.size, 0)
     assert.equal(image.topicsByName.has('t'), false, 'A request that has timed out is not sent afterwards')
     assert.equal((await w.create('t', 2000)).error, 'NONE')
   })
 }
 
-test('one broker that cannot reach the controller does not depose it, and withdraws its report when it can', async () => {
+test('a third broker replaces a controller that one broker cannot reach, and stays when the link is mended', async () => {
   await using w = await cutOff('one', 1)
-  const { controllerEpoch } = w.cluster.image
   await w.create('t', 2000)
+  await w.cluster.time.run(10_000)
+  const { controllerId, controllerEpoch } = w.cluster.image
+  assert.deepEqual([w.controllerId, w.reports(), controllerId], [1, ['2: 1'], 3])
+  assert.equal((await w.create('t', 2000)).error, 'NONE')
   await w.cluster.time.run(40_000)
-  assert.deepEqual([w.cluster.image.controllerEpoch, w.cluster.image.silentReports.size], [controllerEpoch, 1])
   w.heal()
-  await w.cluster.time.run(5000)
-  assert.equal(w.cluster.image.silentReports.size, 0)
+  await w.cluster.time.run(2000)
+  assert.deepEqual([w.reports(), w.cluster.image.controllerEpoch], [[], controllerEpoch])
 })
 
-test('in a cluster of two, a controller that the other broker cannot reach is replaced', async (t) => {
+test('in a cluster of two, a controller that the other broker cannot reach is replaced, but only once', async () => {
   await using w = await cutOff('two', 1, 2)
   assert.equal((await w.create('t', 2000)).error, 'REQUEST_TIMED_OUT')
-  await w.cluster.time.run(40_000)
-  t.todo('An unreachable controller stays in office in a cluster of two brokers')
-  assert.notEqual(w.cluster.image.controllerId, w.controllerId)
+  await w.cluster.time.run(10_000)
+  const { controllerId, controllerEpoch } = w.cluster.image
+  assert.notEqual(controllerId, w.controllerId)
+  assert.equal((await w.create('t', 2000)).error, 'NONE')
+  await w.cluster.time.run(60_000)
+  assert.equal(w.cluster.image.controllerEpoch, controllerEpoch)
 })

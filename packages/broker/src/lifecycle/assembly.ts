@@ -34,9 +34,9 @@ import { Controller } from '../cluster/controller/controller.ts'
 import { LeaderTransfers } from '../cluster/controller/leader-transfers.ts'
 import { ReplicaLogQueries } from '../cluster/controller/replica-log-queries.ts'
 import { LeasedSession } from '../cluster/membership/broker-session.ts'
-import { ControllerWatch } from '../cluster/membership/controller-watch.ts'
 import { PeerFailures } from '../cluster/membership/peer-failures.ts'
 import { PeerNetwork } from '../cluster/membership/peer-network.ts'
+import { PeerWatch } from '../cluster/membership/peer-watch.ts'
 import { confirmSession, ImageFreshness } from '../cluster/membership/session-confirmation.ts'
 import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
 import { confirmSettings } from '../cluster/membership/settings-confirmation.ts'
@@ -167,6 +167,7 @@ export interface Assembly extends CommonParts, Handling, Logs {
   readonly watcher: MetadataWatcher
   readonly controller: Controller
   readonly peerFailures: PeerFailures
+  readonly peerWatch: PeerWatch
   /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
   readonly restartProblem: (asker: { readonly isProbe: boolean }) => string | null
@@ -228,15 +229,22 @@ export async function assemble(
   // Certificates and tokens expire by the machine's clock, which no other broker can move.
   const listeners = new BrokerListeners({ ...basis, ports: given, limits, authorizer, isAlone: storage.isAlone })
   const peerFailures = new PeerFailures({ clock, logger, brokerId, image })
-  const network = new PeerNetwork({
+  const network: PeerNetwork = new PeerNetwork({
     ...ports,
-    failures: peerFailures,
+    failures: {
+      connected: (peer) => peerFailures.connected(peer),
+      failed: (peer, error) => {
+        peerFailures.failed(peer, error)
+        peerWatch.doubt(peer.id)
+      },
+    },
     image,
     brokerId: () => brokerId,
     tls: (listener) => listeners.peerTlsFor(listener),
     login: (listener) => listeners.credentialsFor(listener),
   })
   basis.lifetime.parts.use(network)
+  const peerWatch = lifetime.parts.use(new PeerWatch({ ...ports, brokerId, image, config, network }))
   const onExpired = (): void => {
     ports.probes?.reach('broker.session-expired')
     for (const { leaderRole } of partitions.all()) leaderRole?.sessionExpired()
@@ -279,6 +287,7 @@ export async function assemble(
       onRefused: (id) => void revocation.connectionRefused(id),
       onUnresponsive: (id) => unresponsiveLeaders.report(id),
       onResponsive: (id) => unresponsiveLeaders.withdraw(id),
+      peers: peerWatch,
     },
     onOpened: (partition) => {
       handling.groups.opened(partition)
@@ -298,24 +307,14 @@ export async function assemble(
   const unresponsiveLeaders = new UnresponsiveLeaders({ brokerId, store, watcher, logger, lease: () => session.lease })
   lifetime.parts.use(session)
   const afterClients = lifetime.parts.use(new AsyncDisposableStack())
-  const controllerWatch = lifetime.parts.use(
-    new ControllerWatch({
-      ...ports,
-      brokerId,
-      image,
-      config,
-      network,
-      reports: unresponsiveLeaders,
-    }),
-  )
   const forwarding: ForwardingClient = lifetime.parts.use(
-    makeForwarding(basis, { watcher, controller, network, controllerWatch }),
+    makeForwarding(basis, { watcher, controller, network, peerWatch }),
   )
   const addressProblem = () => peerFailures.problem() ?? checked?.exchange.problem(checked.clock) ?? null
   const restartProblem: Assembly['restartProblem'] = (asker) =>
     restartProblemOf({ brokerId, image, session, remoteStorage, addressProblem, listeners }, asker)
   const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer, given, Audit, restartProblem }
-  const handling: Handling = makeHandling(basis, made)
+  const handling: Handling = makeHandling(basis, { ...made, watcher, peerWatch })
   const { groups, transactions, shares, links } = handling
   // Links to other clusters run only while the broker is serving.
   const linksOfServing: ImageReceiver = {
@@ -342,6 +341,7 @@ export async function assemble(
     watcher,
     controller,
     peerFailures,
+    peerWatch,
     controlsAccess: acls !== null,
     restartProblem,
     afterClients,
@@ -350,14 +350,7 @@ export async function assemble(
       ...[listeners, partitions, groups, transactions.coordinator, shares],
       ...(remoteStorage === null ? [] : [remoteStorage]),
       ...(handling.audit === null ? [] : [handling.audit.trail]),
-      ...[
-        linksOfServing,
-        unresponsiveLeaders,
-        controllerWatch,
-        handling.deletedTopics,
-        handling.clients,
-        ...aclReceivers,
-      ],
+      ...[linksOfServing, unresponsiveLeaders, handling.deletedTopics, handling.clients, ...aclReceivers],
     ],
   }
 }
@@ -555,12 +548,7 @@ interface Peers {
 
 function makeForwarding(
   { ports, storage, brokerId, config }: CommonParts,
-  {
-    watcher,
-    controller,
-    network,
-    controllerWatch,
-  }: Pick<Assembly, 'watcher' | 'controller'> & Peers & { controllerWatch: ControllerWatch },
+  { watcher, controller, network, peerWatch }: Pick<Assembly, 'watcher' | 'controller' | 'peerWatch'> & Peers,
 ): ForwardingClient {
   return new ForwardingClient({
     ...ports,
@@ -569,7 +557,7 @@ function makeForwarding(
     network,
     brokerId,
     local: controller,
-    onDoubt: () => controllerWatch.check(),
+    onDoubt: (id) => peerWatch.doubt(id),
     isController: () => controller.isActive,
     listener: config().interBrokerListenerName,
   })
@@ -578,7 +566,7 @@ function makeForwarding(
 function makeHandling(
   { ports, checked, lifetime, storage, services, restrict, current, brokerId, incarnation, config, image }: CommonParts,
   parts: Logs &
-    Pick<Assembly, 'listeners' | 'controller' | 'restartProblem'> &
+    Pick<Assembly, 'listeners' | 'controller' | 'restartProblem' | 'watcher' | 'peerWatch'> &
     Peers & {
       forwarding: ForwardingClient
       quotas: ClientQuotas
@@ -612,8 +600,12 @@ function makeHandling(
       ...ports,
       network,
       clientId: `broker-${brokerId}-${clientId}`,
+      peers: parts.peerWatch,
       addressOf: (id) => {
         const broker = image().brokers.get(id)
+        // A broker that is starting has had no session yet.
+        const hasEnded = !image().sessions.has(id) && parts.watcher.seenSessions.get(id) === broker?.incarnation
+        if (hasEnded || parts.peerWatch.unreachable.includes(id)) return undefined
         const endpoint = broker && endpointOf(broker, config().interBrokerListenerName)
         return endpoint && { ...endpoint, incarnation: broker.incarnation }
       },

@@ -62,6 +62,7 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
       return proposedId
     },
     session,
+    unreachable: () => parts.peerWatch.unreachable,
     // When the session starts, update all partitions, so that a leader that is the only ISR member commits its pending
     // records.
     onSession: () => {

@@ -29,6 +29,8 @@ export interface Cluster {
   readonly stopping?: readonly number[]
   /** The brokers with a disk that is full or hangs. */
   readonly cannotWrite?: readonly number[]
+  /** The brokers that each broker cannot reach, by its id. */
+  readonly unreachable?: { readonly [id: number]: readonly number[] }
   /** Fields of the registrations, by broker id. */
   readonly registrations?: { readonly [id: number]: Partial<BrokerRegistration> }
   /** A letter for the host of each broker, in the order of `brokers`. Default: each has its own. */
@@ -65,6 +67,7 @@ export function clusterImage(partitions: readonly Partial<PartitionImage>[], opt
     incarnation: plaintext(id).incarnation,
     stopping: stopping.includes(id),
     ...(options.cannotWrite?.includes(id) && { cannotWrite: true }),
+    ...(options.unreachable?.[id] && { unreachable: options.unreachable[id] }),
     revision: 20,
   })
   const withPartitions = { ...topic, partitions: full }

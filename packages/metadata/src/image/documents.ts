@@ -23,8 +23,8 @@
  *   data/<id>                  { v, generation, directories: { id: path }, missing?: { id: path },
  *                                displaced?: { directories: [id], generationMin, generationMax, logs: [[topic id, index, leaderEpoch]] } }
  *                                                                  the generation of the broker's data: `data-generations.ts`
- *   alive/<id>                 { v, incarnation, stopping }        the broker's session key, from when it is ready to serve;
- *                                                                  attached to the broker's lease
+ *   alive/<id>                 { v, incarnation, stopping,         the broker's session key, from when it is ready to serve;
+ *                                cannotWrite?, unreachable?: [id] }  attached to the broker's lease
  *   silent/<id>/<by>           { v, sign }                         leader <id> does not respond to follower <by>; sign: the
  *                                                                  revision of the leader's session key; attached to <by>'s lease
  *   offline/<id>               { v, epoch, replicas: { topic id: [index] } }
@@ -372,14 +372,23 @@ function decodeDisplaced(value: unknown): DisplacedData {
   }
 }
 
-export function encodeSession({ incarnation, stopping, cannotWrite }: SessionDocument): string {
-  return encode({ incarnation, stopping, ...(cannotWrite === true && { cannotWrite }) })
+export function encodeSession({ incarnation, stopping, cannotWrite, unreachable = [] }: SessionDocument): string {
+  return encode({
+    incarnation,
+    stopping,
+    ...(cannotWrite === true && { cannotWrite }),
+    ...(unreachable.length > 0 && { unreachable }),
+  })
 }
 
 export function decodeSession(key: string, text: string): SessionDocument {
   const fields = decode(key, text)
-  const session = { incarnation: stringOf(fields['incarnation']), stopping: fields['stopping'] === true }
-  return fields['cannotWrite'] === true ? { ...session, cannotWrite: true } : session
+  return {
+    incarnation: stringOf(fields['incarnation']),
+    stopping: fields['stopping'] === true,
+    ...(fields['cannotWrite'] === true && { cannotWrite: true }),
+    ...(fields['unreachable'] !== undefined && { unreachable: arrayOf(fields['unreachable']).map(numberOf) }),
+  }
 }
 
 /**

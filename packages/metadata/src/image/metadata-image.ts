@@ -134,6 +134,8 @@ export interface SessionImage {
    * can write.
    */
   readonly cannotWrite?: boolean
+  /** The live brokers from which this one has had no response for a session timeout. Absent if there are none. */
+  readonly unreachable?: readonly number[]
   /** The session key's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }

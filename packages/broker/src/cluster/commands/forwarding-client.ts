@@ -45,8 +45,8 @@ export interface ForwardingOptions {
    * listener.
    */
   readonly listener: string
-  /** Called when a call to another broker has failed to connect, or is slow. */
-  readonly onDoubt?: () => void
+  /** Called when a call to another broker is slow. */
+  readonly onDoubt?: (controllerId: number) => void
   readonly network: Network
   readonly clock: Clock
   readonly timers: Timers
@@ -171,7 +171,7 @@ export class ForwardingClient implements AsyncDisposable {
     // If the metadata image lists this broker as the controller, the local controller is either not yet active or has
     // just lost the role.
     if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
-    const slow = onDoubt && timers.after(SLOW_CALL_MS, onDoubt)
+    const slow = onDoubt && timers.after(SLOW_CALL_MS, () => onDoubt(image.controllerId))
     return this.#forward(call, { ...endpoint, ...deadlines, controllerEpoch: image.controllerEpoch }).finally(() =>
       slow?.cancel(),
     )
@@ -183,7 +183,6 @@ export class ForwardingClient implements AsyncDisposable {
     try {
       connection = await line.opened
     } catch {
-      this.#options.onDoubt?.()
       // Nothing was sent, so the call can be retried.
       await this.#drop(line)
       return failAll(call, notController())

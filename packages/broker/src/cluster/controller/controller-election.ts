@@ -8,7 +8,7 @@
  *
  * A broker whose process has been asked to stop leaves the election to other hosts, because the controller's host
  * usually stops as a whole. A broker that has rebooted first waits until it can trust the other brokers' sessions
- * (`doubted-sessions.ts`).
+ * (`doubted-sessions.ts`). A broker with a cut link runs only if no better connected one does (`link-cuts.ts`).
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, retry, type Timers, withTimeout } from '@ottla/base/time'
@@ -28,6 +28,7 @@ import {
 } from '@ottla/metadata'
 import { hostOfBroker } from './broker-hosts.ts'
 import { type DoubtedSessions, isDoubtOver } from './doubted-sessions.ts'
+import { LinkCuts } from './link-cuts.ts'
 
 export interface ControllerElectionOptions {
   readonly store: MetadataStore
@@ -46,7 +47,7 @@ export interface ControllerElectionOptions {
 
 /** The backoff after an election attempt whose commit has an unknown outcome. */
 const UNKNOWN_PAUSE_MS = 200
-/** How long a deposed controller waits for a successor before it runs again. */
+/** How long a broker that is deposed or passed over waits for another controller before it runs. */
 const GIVE_WAY_MS_MAX = 2000
 /** How often a broker whose disks hang checks whether it may run again. */
 const SUSPENDED_PAUSE_MS = 500
@@ -120,6 +121,7 @@ export class ControllerElection {
       await this.#until(mayRun)
       return
     }
+    if (LinkCuts.of(this.#options.watcher.image)?.isPassedOverAsController(brokerId)) await this.#giveWay()
     const lease = await store.lease(config().int('broker.session.timeout.ms'), { signal: stopping })
     this.#lease = lease
     try {
@@ -144,10 +146,7 @@ export class ControllerElection {
     if (lease.isLive() && !stopping.aborted) await this.#giveWay()
   }
 
-  /**
-   * Lets another broker win the election after this broker's term was revoked, because the others probably cannot reach
-   * this broker.
-   */
+  /** Lets another broker win the election, because some brokers probably cannot reach this one. */
   async #giveWay(): Promise<void> {
     const { watcher, brokerId, stopping, timers } = this.#options
     const isOver = (image: MetadataImage): boolean =>

@@ -32,6 +32,7 @@ import { isCordoned } from './cordoned-brokers.ts'
 import { hasImpairedDisks } from './demotions.ts'
 import { returnCheck } from './displaced-logs.ts'
 import { wantedReplicas } from './internal-topics.ts'
+import { hasCuts } from './link-cuts.ts'
 import { assignmentOf, changePartition, possibleLeaders } from './partition-change.ts'
 import { editPartitions, editPartitionsInSlices, electionRules, type PartitionEdit } from './partition-writes.ts'
 import { placeableBroker, spreadOverRacks } from './placement.ts'
@@ -97,6 +98,8 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage, co
   // A demotion also depends on the settings of its topic.
   if (hasImpairedDisks(image) && (image.offlineReplicas !== before.offlineReplicas || image.topicsById !== topicsById))
     return true
+  // A cut may take a new partition from its leader, or give one to a replica that has just rejoined the ISR.
+  if (hasCuts(image) && image.topicsById !== topicsById) return true
   // The settings of groups and other resources are irrelevant here.
   const ofBrokers = configKey('broker', '')
   if (LayeredMap.changedKeys(configs, image.configs).some((key) => key.startsWith(ofBrokers))) return true
@@ -255,8 +258,8 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
 }
 
 /**
- * Removes ineligible brokers from ISRs and leaderships, replaces leaders with impaired disks, and elects leaders for
- * leaderless partitions.
+ * Removes ineligible brokers from ISRs and leaderships, replaces leaders with impaired disks or cut links, and elects
+ * leaders for leaderless partitions.
  */
 function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const rulesOf = electionRules(image, options.config)
@@ -266,10 +269,11 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const doubted = brokers.filter((broker) => broker.stoppedUncleanly).map((broker) => broker.id)
   const rebooted = brokers.filter((broker) => broker.lostPageCache).map((broker) => broker.id)
   const hasReturned = returnCheck(image)
+  const isAnyCut = hasCuts(image)
   return (partition, topic) => {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) {
       const cannotWrite = image.sessions.get(partition.leader)?.cannotWrite === true
-      const isImpaired = cannotWrite || image.offlineReplicas.has(partition.leader)
+      const isImpaired = cannotWrite || isAnyCut || image.offlineReplicas.has(partition.leader)
       return isImpaired ? changePartition(partition, {}, rulesOf(topic)) : partition
     }
     const isr = partition.isr.filter((id) => eligible.has(id))

@@ -17,7 +17,7 @@
  * - A replica that is known to have lost records is no candidate. If it was the last one, the next election is unclean.
  * - A broker that cannot write leads only if no live ISR member can. This changes the order of preference, never the
  *   candidates.
- * - So does a demotion (`demotions.ts`).
+ * - So do a demotion (`demotions.ts`) and a cut link (`link-cuts.ts`).
  * - So does a stopping host: its other brokers are the last choice for a new leader.
  * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
  * - When a broker stops being a replica, the leader epoch is bumped, so that its stale requests are rejected.
@@ -35,7 +35,7 @@ export interface ElectionRules {
   readonly hasSession: (brokerId: number) => boolean
   /** See `SessionImage.cannotWrite`. */
   readonly cannotWrite: (brokerId: number) => boolean
-  /** See `Demotions.isPassedOver`. Absent if no disk is impaired. */
+  /** See `isPassedOver` of `Demotions` and of `LinkCuts`. Absent if no disk is impaired and no link is cut. */
   readonly isPassedOver?: (brokerId: number, state: PartitionImage) => boolean
   /** Whether any broker of this broker's host is shutting down. */
   readonly isOnStoppingHost: (brokerId: number) => boolean

@@ -22,6 +22,7 @@ import {
 } from '@ottla/metadata'
 import { brokersOnStoppingHosts } from './broker-hosts.ts'
 import { Demotions } from './demotions.ts'
+import { LinkCuts } from './link-cuts.ts'
 import type { ElectionRules } from './partition-change.ts'
 
 /** At level 1 or higher, partitions have eligible leader replicas (KIP-966). */
@@ -147,7 +148,7 @@ export function electionRules(
 ): (topic: Pick<TopicImage, 'id' | 'configs' | 'defaults'>) => TopicRules {
   const usesElr = (image.features.levels.get(ELR_FEATURE) ?? 0) >= 1
   const onStoppingHosts = brokersOnStoppingHosts(image)
-  const demotions = Demotions.of(image)
+  const impairments = [Demotions.of(image), LinkCuts.of(image)].filter((one) => one !== null)
   const known = new Map<Uuid, TopicRules>()
   return (topic) => {
     let rules = known.get(topic.id)
@@ -159,8 +160,9 @@ export function electionRules(
         hasSession: (id) => image.sessions.has(id),
         cannotWrite: (id) => image.sessions.get(id)?.cannotWrite === true,
         isOnStoppingHost: (id) => onStoppingHosts.has(id),
-        ...(demotions && {
-          isPassedOver: (id, state) => demotions.isPassedOver(id, { topicId: topic.id, state, minInSyncReplicas }),
+        ...(impairments.length > 0 && {
+          isPassedOver: (id, state) =>
+            impairments.some((one) => one.isPassedOver(id, { topicId: topic.id, state, minInSyncReplicas })),
         }),
         minInSyncReplicas,
         allowsUnclean: settings.boolean('unclean.leader.election.enable'),

@@ -9,6 +9,7 @@ import { hasImpairedDisks } from './demotions.ts'
 import { ElectionScheduler, type ElectionSchedulerOptions } from './election-scheduler.ts'
 import { dueElections, type ElectionOutlook, electionOutlooks } from './leader-election-plans.ts'
 import type { LeaderTransfers } from './leader-transfers.ts'
+import { LinkCuts } from './link-cuts.ts'
 import { type LivenessOptions, needsReconciling, planLiveness } from './liveness-plans.ts'
 import type { MetadataWriter } from './metadata-writer.ts'
 import { pack } from './plan.ts'
@@ -101,10 +102,8 @@ export class Reconciler {
         this.#reconciled = image
         return true
       }
-      // Controlled shutdowns and demotions are the planned changes here. After the wait for their leaders, the plan is
-      // computed again.
-      const isPlanned: boolean =
-        !isPrepared && (image.sessions.values().some(({ stopping }) => stopping) || hasImpairedDisks(image))
+      // After the wait for the leaders of planned changes, the plan is computed again.
+      const isPlanned: boolean = !isPrepared && mayHavePlannedChanges(image)
       const preparing: Promise<unknown> | null = isPlanned ? transfers.prepare(image, sets) : null
       isPrepared = preparing !== null
       if (isPrepared) {
@@ -157,4 +156,10 @@ export class Reconciler {
   async #orFail(work: Promise<void>): Promise<void> {
     await work.catch(this.#options.onFailure)
   }
+}
+
+/** Whether a working leader may have to give way, because it stops, has an impaired disk, or is isolated. */
+function mayHavePlannedChanges(image: MetadataImage): boolean {
+  if (image.sessions.values().some(({ stopping }) => stopping) || hasImpairedDisks(image)) return true
+  return (LinkCuts.of(image)?.isolated.size ?? 0) > 0
 }

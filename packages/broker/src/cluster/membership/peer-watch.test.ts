@@ -1,130 +1,124 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ConnectOptions, MemoryNetwork, NetworkError } from '@ottla/base/network'
+import { MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { FakeBroker } from '@ottla/client/testing/fake-broker.ts'
 import { loadConfig } from '@ottla/config'
-import { type MetadataImage, unresponsiveReportKey } from '@ottla/metadata'
-import { clusterImage } from '../../testing/plan-image.ts'
-import { ControllerWatch } from './controller-watch.ts'
+import type { MetadataImage } from '@ottla/metadata'
+import { type Cluster, clusterImage } from '../../testing/plan-image.ts'
+import { PeerWatch } from './peer-watch.ts'
 
-const { config } = loadConfig({ overrides: { 'broker.session.timeout.ms': '3000' } })
-const START_MS = 50_000
+const { config } = loadConfig({ overrides: {} })
 
-interface State {
-  controller: 'responds' | 'refuses' | 'is silent' | 'outlasts an abort'
-  image: MetadataImage
-}
-
-/** Broker 2 watches broker 1, which is the controller. Times count from the start. */
-async function watching(controller: State['controller'], fields: Partial<MetadataImage> = {}) {
+/** Broker 2 watches the brokers 1 and 3, and has a doubt about broker 1, which is the controller. */
+async function watching(cut: readonly number[], fields: Partial<MetadataImage> = {}) {
   const time = new FakeTime({ isAlone: true })
   const hosts = new MemoryNetwork({ timers: time })
-  await FakeBroker.start(hosts.join('host-1'), 9092)
-  time.advance(START_MS)
-  const state: State = { controller, image: { ...clusterImage([]), controllerId: 1, controllerEpoch: 17, ...fields } }
-  const [own, probesMs, calls] = [hosts.join('host-2'), [] as number[], [] as string[]]
-  const connect = async (options: ConnectOptions) => {
-    assert.ok(probesMs.push(time.monotonicMs() - START_MS) < 100)
-    if (state.controller === 'responds') return await own.connect(options)
-    if (state.controller === 'is silent') await time.sleep(options.timeoutMs, options)
-    if (state.controller === 'outlasts an abort') await time.sleep(300)
-    throw new NetworkError('no connection', 'ECONNREFUSED')
-  }
-  const record = (name: string) => (id: number, role?: string) =>
-    void calls.push(`${name} ${role} ${id} at ${time.monotonicMs() - START_MS}`)
-  const watch = new ControllerWatch({
+  for (const id of [1, 2, 3]) await FakeBroker.start(hosts.join(`host-${id}`), 9092)
+  for (const id of cut) hosts.cut('host-2', `host-${id}`)
+  const state = { image: { ...clusterImage([]), controllerId: 1, ...fields } }
+  const own = hosts.join('host-2')
+  const probes: string[] = []
+  const watch = new PeerWatch({
     brokerId: 2,
     image: () => state.image,
     config: () => config,
     clock: time,
     timers: time,
-    network: { connect, listen: () => assert.fail() },
-    reports: { report: record('report'), withdraw: record('withdraw') },
+    network: {
+      connect: (options) => {
+        probes.push(`${options.host} at ${time.monotonicMs()}`)
+        return own.connect(options)
+      },
+      listen: () => assert.fail(),
+    },
   })
-  return { time, hosts, state, watch, probesMs, calls }
+  watch.doubt(1)
+  const after = async (ms: number): Promise<number[]> => {
+    await time.run(ms)
+    return watch.unreachable
+  }
+  return { time, hosts, state, watch, probes, after }
 }
 
-type Watching = Awaited<ReturnType<typeof watching>>
-
-const [REPORT, WITHDRAW] = ['report controller 1 at', 'withdraw controller 1 at']
-const respond = ({ state }: Watching) => Object.assign(state, { controller: 'responds' })
-const dispose = ({ watch }: Watching) => watch[Symbol.asyncDispose]()
-const elect = (fields: Partial<MetadataImage>) => (one: Watching) => Object.assign(one.state.image, fields)
-
-const CHECKS: [rule: string, State['controller'], atMs: number, change: (one: Watching) => unknown, calls: string[]][] =
-  [
-    ['that responds within a session timeout is not reported', 'refuses', 2_900, respond, []],
-    [
-      'is reported after a session timeout, until it responds',
-      'refuses',
-      3_600,
-      respond,
-      [`${REPORT} 3000`, `${REPORT} 3500`, `${WITHDRAW} 4000`],
-    ],
-    ['that is silent gets three attempts', 'is silent', 4_100, respond, [`${REPORT} 4000`, `${WITHDRAW} 4500`]],
-    [
-      'is no longer reported in its next term',
-      'refuses',
-      3_100,
-      elect({ controllerEpoch: 18 }),
-      [`${REPORT} 3000`, `${WITHDRAW} 3500`],
-    ],
-    ['that is replaced during the last attempt is not reported', 'is silent', 3_900, elect({ controllerId: 3 }), []],
-    ['is neither reported nor cleared after a shutdown', 'refuses', 3_100, dispose, [`${REPORT} 3000`]],
-  ]
-
-for (const [rule, controller, atMs, change, calls] of CHECKS) {
-  test(`a controller ${rule}`, async () => {
-    const one = await watching(controller)
-    one.watch.check()
-    one.time.after(atMs, () => change(one))
-    await one.time.run(10_000)
-    assert.deepEqual([one.calls, one.hosts.openEnds], [calls, 0])
-  })
-}
-
-const reported = (id: number) => new Map([[unresponsiveReportKey(id, 3), { sessionRevision: 20, revision: 21 }]])
-
-const DOUBTS: [rule: string, fields: Partial<MetadataImage>, probesMs: number[]][] = [
-  ['probes a reported controller, with a pause between probes', { silentReports: reported(1) }, [0, 600]],
-  ['does not probe without a report', {}, []],
-  ['does not probe after a report about another broker', { silentReports: reported(2) }, []],
-  ['does not probe itself', { silentReports: reported(2), controllerId: 2 }, []],
-  ['does not probe an unregistered controller', { silentReports: reported(9), controllerId: 9 }, []],
-  ['cannot probe a listener that the controller lacks', { silentReports: reported(1), controllerListener: 'NEW' }, []],
-]
-
-for (const [rule, fields, expected] of DOUBTS) {
-  test(`a broker ${rule}`, async () => {
-    const { time, state, watch, probesMs } = await watching('responds', fields)
-    for (let count = 0; count < 3; count++) {
-      watch.publish(state.image)
-      await time.run(300)
-    }
-    assert.deepEqual(probesMs, expected)
-  })
-}
-
-test('a controller without a usable listener is reported', async () => {
-  const { time, watch, calls } = await watching('responds', { controllerListener: 'NEW' })
-  watch.check()
-  await time.run(3_000)
-  assert.deepEqual(calls, [`${REPORT} 3000`])
+test('a broker is unreachable after a session timeout without a response, until it responds', async () => {
+  const { time, hosts, watch, after } = await watching([1])
+  assert.deepEqual(await after(5_000), [])
+  watch.doubt(1)
+  assert.deepEqual([await after(3_999), await after(1), await after(60_000)], [[], [1], [1]])
+  hosts.heal('host-2', 'host-1')
+  assert.deepEqual([await after(1), await after(1_000), hosts.openEnds, time.pendingTimers], [[], [], 0, 0])
 })
 
-test('a shutdown aborts a probe', async () => {
-  const { time, watch } = await watching('is silent')
-  watch.check()
-  await time.run(100)
+test('one probe ends the doubt about a healthy broker, and a prompt response needs none', async () => {
+  const { watch, probes, after } = await watching([])
+  await after(30_000)
+  watch.doubt(3)
+  watch.responded(3)
+  assert.deepEqual([await after(30_000), probes], [[], ['host-1 at 1000']])
+})
+
+test('a link that is slow, or works for a moment in each session timeout, is not cut', async () => {
+  const { hosts, watch, after } = await watching([])
+  hosts.slow('host-2', 'host-1', 3_500)
+  hosts.slow('host-1', 'host-2', 3_500)
+  for (let second = 0; second < 60; second++) {
+    if (second >= 30 && second % 8 === 0) hosts.heal('host-2', 'host-1')
+    await after(1)
+    if (second >= 32) hosts.cut('host-2', 'host-1')
+    watch.doubt(1)
+    assert.deepEqual(await after(999), [])
+  }
+})
+
+test('a link is not cut while its established connections work, although no new one can be opened', async () => {
+  const { watch, after } = await watching([1])
+  for (let round = 0; round < 5; round++) {
+    assert.deepEqual(await after(8_000), [])
+    watch.responded(1)
+    watch.doubt(1)
+  }
+})
+
+test('a broker that reaches no other reports them all at once, although it had a doubt about one', async () => {
+  const { after, probes } = await watching([1, 3])
+  assert.deepEqual([await after(8_999), await after(1)], [[], [1, 3]])
+  assert.deepEqual(probes.slice(0, 4), ['host-1 at 1000', 'host-1 at 2000', 'host-1 at 3000', 'host-3 at 3000'])
+})
+
+test('a new doubt is not reported at once with an old one', async () => {
+  const { hosts, watch, after } = await watching([3])
+  watch.doubt(3)
+  assert.deepEqual(await after(20_000), [3])
+  hosts.cut('host-2', 'host-1')
+  watch.doubt(1)
+  assert.deepEqual([await after(5_999), await after(1)], [[3], [1, 3]])
+})
+
+const restarted = new Map([[1, { incarnation: 'next', stopping: false, revision: 30 }]])
+
+for (const [what, cluster, fields] of [
+  ['has lost its session', { sessions: [2, 3] }],
+  ['stops', { stopping: [1] }],
+  ['has restarted', {}, { sessions: restarted }],
+] as [string, Cluster, Partial<MetadataImage>?][]) {
+  test(`a broker that ${what} is no longer unreachable`, async () => {
+    const { time, state, after } = await watching([1])
+    assert.deepEqual(await after(9_000), [1])
+    state.image = { ...clusterImage([], cluster), ...fields }
+    assert.deepEqual([await after(1_000), time.pendingTimers], [[], 0])
+  })
+}
+
+test('a controller without a usable listener is unreachable', async () => {
+  const { after } = await watching([], { controllerListener: 'NEW' })
+  assert.deepEqual(await after(9_000), [1])
+})
+
+test('a shutdown aborts the probes, and no doubt begins after it', async () => {
+  const { time, watch, after } = await watching([1])
+  await after(3_500)
   await time.until(watch[Symbol.asyncDispose](), { withinMs: 1 })
-  assert.deepEqual([time.monotonicMs() - START_MS, time.pendingTimers], [100, 0])
-})
-
-test('a shutdown waits until the aborted probe has ended', async () => {
-  const { time, watch } = await watching('outlasts an abort')
-  watch.check()
-  await time.run(100)
-  await time.until(watch[Symbol.asyncDispose](), { withinMs: 1_000 })
-  assert.equal(time.monotonicMs() - START_MS, 300)
+  watch.doubt(3)
+  assert.equal(time.pendingTimers, 0)
 })

@@ -65,6 +65,8 @@ export interface RegistrationOptions {
    * registration.
    */
   readonly session: LeasedSession
+  /** The brokers that this one cannot reach, in ascending order (peer-watch.ts). */
+  readonly unreachable?: () => readonly number[]
   /** Called each time the broker acquires a session. */
   readonly onSession: () => void
   /**
@@ -100,7 +102,7 @@ export class Registration implements AsyncDisposable {
   #isStopping = false
   #renewing: Promise<void> = Promise.resolve()
   #cannotWrite = false
-  /** The update of `cannotWrite` in the session key that is in flight, if any. */
+  /** The update of the session key that is in flight, if any. */
   #updating: Promise<void> | null = null
   /** Resolves when the disks no longer hang. Null while they do not. */
   #suspension: Deferred<void> | null = null
@@ -162,8 +164,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Publishes the state of the disks. The caller repeats the call periodically, which retries a failed update, and
-   * releases a lease that was still being granted when the disks began to hang.
+   * Publishes the state of the disks, and the unreachable brokers. The caller repeats the call every second, which
+   * retries a failed update, and releases a lease that was still being granted when the disks began to hang.
    */
   setDiskState(state: DiskState): void {
     this.#cannotWrite = state !== 'writable'
@@ -191,14 +193,14 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Makes one attempt to correct `cannotWrite`. The write is conditional on the key's revision, so it never revives an
-   * ended session.
+   * Makes one attempt to correct the session key. The write is conditional on the key's revision, so it never revives
+   * an ended session.
    */
   async #updateSessionKey(): Promise<void> {
     const { store, watcher, broker, logger } = this.#options
     const stored = watcher.image.sessions.get(broker.id)
     if (stored?.incarnation !== broker.incarnation || !this.session.isLive || this.#isStopping) return
-    if ((stored.cannotWrite === true) === this.#cannotWrite) return
+    if (encodeSession(stored) === this.#sessionText) return
     try {
       await store.commit(this.#sessionWrite(this.session.lease!, stored.revision))
     } catch (error) {
@@ -367,10 +369,18 @@ export class Registration implements AsyncDisposable {
   }
 
   #sessionWrite(lease: Lease, revision: number): CommitRequest {
-    const { id, incarnation } = this.#options.broker
-    const key = sessionKey(id)
-    const value = encodeSession({ incarnation, stopping: this.#isStopping, cannotWrite: this.#cannotWrite })
-    return { ifRevision: [{ key, revision }], puts: [{ key, value }], deletes: [], lease }
+    const key = sessionKey(this.#options.broker.id)
+    return { ifRevision: [{ key, revision }], puts: [{ key, value: this.#sessionText }], deletes: [], lease }
+  }
+
+  get #sessionText(): string {
+    const { broker, unreachable } = this.#options
+    return encodeSession({
+      incarnation: broker.incarnation,
+      stopping: this.#isStopping,
+      cannotWrite: this.#cannotWrite,
+      unreachable: unreachable?.() ?? [],
+    })
   }
 
   async #liveLease(): Promise<Lease> {

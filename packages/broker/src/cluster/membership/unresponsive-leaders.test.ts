@@ -36,8 +36,8 @@ class Fixture {
     this.image = applyRevision(this.image, revision, [{ key, value, revision }])
   }
 
-  sign(id: number, stopping = false): void {
-    this.put(sessionKey(id), encodeSession({ incarnation: `of-${id}`, stopping }))
+  sign(id: number, stopping = false, unreachable: readonly number[] = []): void {
+    this.put(sessionKey(id), encodeSession({ incarnation: `of-${id}`, stopping, unreachable }))
   }
 
   addReport(by: number, unresponsiveId: number): void {
@@ -244,29 +244,25 @@ function reportedController(reporters: readonly number[], { brokers = [1, 2, 3],
   return fixture
 }
 
-type Vote = { brokers: number[]; reporters: number[]; stopping?: number }
+type Cut = { brokers?: number[]; unreachable: { [id: number]: number[] } }
 
-const VOTES: [rule: string, Vote, isDeposed: boolean][] = [
-  ['both other brokers have reported it', { brokers: [1, 2, 3], reporters: [2, 3] }, true],
-  ['the only other broker has reported it', { brokers: [1, 2], reporters: [2] }, false],
-  ['half of the other brokers have reported it', { brokers: [1, 2, 3, 4, 5], reporters: [2, 3] }, false],
-  ['two of three other brokers have reported it', { brokers: [1, 2, 3, 4], reporters: [2, 3] }, true],
-  ['a stopping broker leaves a majority', { brokers: [1, 2, 3, 4, 5], reporters: [2, 3], stopping: 5 }, true],
-  ['a stopping broker has the second report', { brokers: [1, 2, 3], reporters: [2, 3], stopping: 3 }, false],
-  ['only others have reported it', { brokers: [1, 2, 3, 4], reporters: [3, 4] }, false],
+const CUTS: [rule: string, Cut, isDeposed: boolean][] = [
+  ['it cannot reach the controller, and a third broker has no cut', { unreachable: { 2: [1] } }, true],
+  ['it is the only other broker, and cannot reach the controller', { brokers: [1, 2], unreachable: { 2: [1] } }, true],
+  ['neither of two brokers reaches the other', { brokers: [1, 2], unreachable: { 1: [2], 2: [1] } }, false],
+  ['it reaches no other broker either', { unreachable: { 2: [1, 3] } }, false],
+  ['it cannot reach another broker', { unreachable: { 2: [3] } }, false],
+  ['only another broker has a cut', { unreachable: { 3: [1] } }, false],
 ]
 
-for (const [rule, { brokers, reporters, stopping }, isDeposed] of VOTES) {
+for (const [rule, { brokers = [1, 2, 3], unreachable }, isDeposed] of CUTS) {
   test(`a broker ${isDeposed ? 'ends' : 'does not end'} the term of a controller if ${rule}`, async () => {
-    const fixture = reportedController(reporters, { brokers })
-    if (stopping !== undefined) fixture.sign(stopping, true)
-    const { unresponsiveLeaders, committed } = reports(fixture, { isLive: false })
-    unresponsiveLeaders.report(1, 'controller')
+    const fixture = reportedController([], { brokers })
+    for (const id of brokers) fixture.sign(id, false, unreachable[id])
+    const { unresponsiveLeaders, committed } = reports(fixture)
     unresponsiveLeaders.publish(fixture.image)
-    const { controllerEpoch, silentReports } = fixture.image
-    const votes = Array.from(silentReports, ([key, { revision }]) => ({ key, revision }))
-    const ifRevision = [{ key: CONTROLLER_KEY, revision: controllerEpoch }, ...votes]
-    assert.deepEqual(committed, isDeposed ? [{ ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) }] : [])
+    const ifRevision = [{ key: CONTROLLER_KEY, revision: fixture.image.controllerEpoch }]
+    assert.deepEqual(committed, isDeposed ? [{ ifRevision, puts: [], deletes: [CONTROLLER_KEY] }] : [])
   })
 }
 
@@ -285,6 +281,7 @@ for (const [outcome, commits] of RETRIES) {
     const name = outcome instanceof Error ? 'an error' : `the outcome ${outcome.type}`
     test(`the revocation of a ${what} is ${commits === 1 ? 'not ' : ''}repeated after ${name}`, async () => {
       const fixture = reportedController([2, 3], { leader })
+      if (what === 'term') fixture.sign(2, false, [1])
       const { unresponsiveLeaders, committed } = reports(fixture, { outcome })
       unresponsiveLeaders.report(1)
       for (let round = 0; round < 2; round++) {
@@ -299,37 +296,6 @@ for (const [outcome, commits] of RETRIES) {
       )
     })
   }
-}
-
-test('a report about another broker does not make this broker end the controller’s term', () => {
-  const fixture = reportedController([3, 4], { brokers: [1, 2, 3, 4] })
-  fixture.addReport(2, 3)
-  const { unresponsiveLeaders, committed } = reports(fixture)
-  unresponsiveLeaders.report(3)
-  unresponsiveLeaders.publish(fixture.image)
-  assert.deepEqual(committed, [])
-})
-
-for (const [first, second] of [
-  ['leader', 'controller'],
-  ['controller', 'leader'],
-] as const) {
-  test(`a report remains while a broker responds as the ${first}, but not as the ${second}`, async () => {
-    const fixture = new Fixture()
-    const { unresponsiveLeaders, committed, own } = reports(fixture)
-    const [key, value] = [
-      unresponsiveReportKey(1, 2),
-      encodeUnresponsiveReport(fixture.image.sessions.get(1)!.revision),
-    ]
-    unresponsiveLeaders.report(1, first)
-    fixture.addReport(2, 1)
-    await time.settle()
-    unresponsiveLeaders.report(1, second)
-    unresponsiveLeaders.withdraw(1, first)
-    assert.deepEqual(committed, [{ ifRevision: [], puts: [{ key, value }], deletes: [], lease: own }])
-    unresponsiveLeaders.withdraw(1, second)
-    assert.deepEqual(committed.slice(1), [{ ifRevision: [], puts: [], deletes: [key] }])
-  })
 }
 
 test('a leader without a session has nothing to revoke', () => {

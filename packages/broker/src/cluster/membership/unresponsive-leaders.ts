@@ -11,8 +11,8 @@
  * Votes are counted by failure domain (broker-hosts.ts), or an isolated host with many brokers would outvote the
  * others.
  *
- * The same reports are written about a controller that brokers cannot reach (controller-watch.ts). Its term, but not
- * its session, is revoked once more than half of the other live brokers, and at least two, have reported it.
+ * A broker that cannot reach another one also ends the controller's term, but not its session, if a better connected
+ * broker can take over (link-cuts.ts).
  */
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -27,6 +27,7 @@ import {
   unresponsiveReportKey,
 } from '@ottla/metadata'
 import { domainCount } from '../controller/broker-hosts.ts'
+import { LinkCuts } from '../controller/link-cuts.ts'
 import { planRevocation } from './session-revocation.ts'
 
 /**
@@ -34,9 +35,6 @@ import { planRevocation } from './session-revocation.ts'
  * isolated.
  */
 const VOTES_MIN = 2
-
-/** The role in which a broker has failed to respond. */
-type Role = 'leader' | 'controller'
 
 export interface UnresponsiveLeadersOptions {
   readonly brokerId: number
@@ -49,8 +47,8 @@ export interface UnresponsiveLeadersOptions {
 
 export class UnresponsiveLeaders {
   readonly #options: UnresponsiveLeadersOptions
-  /** The brokers that currently do not respond to this broker. */
-  readonly #unresponsive = { leader: new Set<number>(), controller: new Set<number>() }
+  /** The leaders that currently do not respond to this broker. */
+  readonly #unresponsive = new Set<number>()
   /** The leaders for which a report is being written or removed. */
   readonly #inFlight = new Set<number>()
   /** The revision of the session key that this broker last tried to revoke, keyed by leader id. */
@@ -63,8 +61,8 @@ export class UnresponsiveLeaders {
   }
 
   /** Reports that the leader does not respond to this broker. May be called repeatedly. */
-  report(leaderId: number, role: Role = 'leader'): void {
-    this.#unresponsive[role].add(leaderId)
+  report(leaderId: number): void {
+    this.#unresponsive.add(leaderId)
     const { brokerId, watcher } = this.#options
     const { image } = watcher
     const lease = this.#options.lease()
@@ -75,15 +73,14 @@ export class UnresponsiveLeaders {
     const puts = [{ key, value: encodeUnresponsiveReport(session.revision) }]
     // The leader may have responded meanwhile, and the image may contain the report before the commit resolves.
     const check = (): void => {
-      if (!this.#isUnresponsive(leaderId)) this.withdraw(leaderId)
+      if (!this.#unresponsive.has(leaderId)) this.withdraw(leaderId)
     }
     void this.#write(leaderId, { ifRevision: [], puts, deletes: [], lease }).then(check)
   }
 
   /** Called when the leader responds again, or this broker no longer follows it. */
-  withdraw(leaderId: number, role: Role = 'leader'): void {
-    this.#unresponsive[role].delete(leaderId)
-    if (this.#isUnresponsive(leaderId)) return
+  withdraw(leaderId: number): void {
+    this.#unresponsive.delete(leaderId)
     const key = unresponsiveReportKey(leaderId, this.#options.brokerId)
     if (this.#options.watcher.image.silentReports.has(key)) {
       void this.#write(leaderId, { ifRevision: [], puts: [], deletes: [key] })
@@ -92,21 +89,19 @@ export class UnresponsiveLeaders {
 
   /** Called with each new image. Counts the reports about every leader that this broker has reported. */
   publish(image: MetadataImage): void {
+    if (image.sessions.get(this.#options.brokerId)?.unreachable !== undefined) this.#depose(image)
     if (image.silentReports.size === 0) return
     for (const [leaderId, session] of image.sessions) {
       if (!image.silentReports.has(unresponsiveReportKey(leaderId, this.#options.brokerId))) continue
       // The report was written after the leader had recovered. Remove it, because it would otherwise be counted
       // together with later reports.
-      if (!this.#isUnresponsive(leaderId)) {
+      if (!this.#unresponsive.has(leaderId)) {
         this.withdraw(leaderId)
         continue
       }
       if (this.#revoked.get(leaderId) === session.revision) continue
       const ends = planUnresponsiveLeader(image, leaderId)
-      if (ends === null) {
-        if (leaderId === image.controllerId) this.#depose(image)
-        continue
-      }
+      if (ends === null) continue
       this.#revoked.set(leaderId, session.revision)
       this.#options.logger.warn(
         "A leader is not responding to its followers; failing over its partitions to other brokers. Check that broker's disk, load and network",
@@ -122,23 +117,19 @@ export class UnresponsiveLeaders {
 
   #depose(image: MetadataImage): void {
     const { controllerId, controllerEpoch } = image
-    const ends = this.#deposedEpoch === controllerEpoch ? null : planUnreachableController(image)
-    if (ends === null) return
+    if (this.#deposedEpoch === controllerEpoch || !LinkCuts.of(image)?.isPassedOverAsController(controllerId)) return
     this.#deposedEpoch = controllerEpoch
     this.#options.logger.warn(
-      "Most brokers cannot reach the controller; electing another one. Check that broker's disk, load and network",
+      "The controller and another broker cannot reach each other; electing another controller. Check the network, and that broker's load",
       {
         event: 'controller.unreachable',
         brokerId: controllerId,
       },
     )
-    void this.#commit(controllerId, ends).then((isDone) => {
+    const ifRevision = [{ key: CONTROLLER_KEY, revision: controllerEpoch }]
+    void this.#commit(controllerId, { ifRevision, puts: [], deletes: [CONTROLLER_KEY] }).then((isDone) => {
       if (!isDone) this.#deposedEpoch = null
     })
-  }
-
-  #isUnresponsive(brokerId: number): boolean {
-    return this.#unresponsive.leader.has(brokerId) || this.#unresponsive.controller.has(brokerId)
   }
 
   /**
@@ -170,33 +161,17 @@ export class UnresponsiveLeaders {
   }
 }
 
-/** Plans the revocation of the leader's session; null if too few of its followers have reported it. */
-export function planUnresponsiveLeader(image: MetadataImage, leaderId: number): CommitRequest | null {
-  const session = image.sessions.get(leaderId)
-  if (session === undefined) return null
-  const ends = planRevocation(image, leaderId, session.revision)
-  return ifMostHaveReported(image, { brokerId: leaderId, voters: followersOf(image, leaderId), ends })
-}
-
-/** Plans the end of the controller's term; null if too few brokers have reported it. */
-function planUnreachableController(image: MetadataImage): CommitRequest | null {
-  const { controllerId: brokerId, controllerEpoch, sessions } = image
-  const voters = new Set(sessions.keys().filter((id) => id !== brokerId && isEligible(image, id)))
-  const ends = { ifRevision: [{ key: CONTROLLER_KEY, revision: controllerEpoch }], puts: [], deletes: [CONTROLLER_KEY] }
-  return ifMostHaveReported(image, { brokerId, voters, ends })
-}
-
 /**
- * Makes the commit conditional on the voters' reports about the broker, and lets it remove them. Null if there are too
- * few reports.
+ * Plans the revocation of the leader's session; null if too few of its followers have reported it. The commit is
+ * conditional on their reports, and removes them.
  */
-function ifMostHaveReported(
-  image: MetadataImage,
-  { brokerId, voters, ends }: { brokerId: number; voters: ReadonlySet<number>; ends: CommitRequest },
-): CommitRequest | null {
-  const sessionRevision = image.sessions.get(brokerId)?.revision
+export function planUnresponsiveLeader(image: MetadataImage, leaderId: number): CommitRequest | null {
+  const sessionRevision = image.sessions.get(leaderId)?.revision
+  if (sessionRevision === undefined) return null
+  const ends = planRevocation(image, leaderId, sessionRevision)
+  const voters = followersOf(image, leaderId)
   const votes = [...voters].flatMap((id) => {
-    const key = unresponsiveReportKey(brokerId, id)
+    const key = unresponsiveReportKey(leaderId, id)
     const report = image.silentReports.get(key)
     return report !== undefined && report.sessionRevision === sessionRevision
       ? [{ id, key, revision: report.revision }]

@@ -11,6 +11,7 @@ import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { errorWithoutStack } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
 import { canSpareSlowReplica, type Demotions } from '../../cluster/controller/demotions.ts'
+import type { LinkCuts } from '../../cluster/controller/link-cuts.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import type { ImageFreshness } from '../../cluster/membership/session-confirmation.ts'
 import type { LeaderRecovery } from '../partition-storage.ts'
@@ -537,6 +538,21 @@ export class LeaderRole {
   dropDemotedFollower(): void {
     const demoted = this.#image.isr.find((id) => id !== this.#ports.brokerId && this.#isDemoted(id))
     if (demoted !== undefined && !this.hasProposal) this.#propose(this.#epochState.proposeWithout(demoted))
+  }
+
+  /**
+   * Proposes removing one follower that cannot reach this broker, without waiting for `replica.lag.time.max.ms`. A
+   * follower that fetches again stays, although its report may not have been withdrawn yet.
+   */
+  dropCutFollower(cuts: Pick<LinkCuts, 'dispensableFollowers'>): void {
+    const { brokerId, clock } = this.#ports
+    const { minInSyncReplicas } = this.#rules
+    const { topicId } = this.#partition
+    const dispensable = cuts.dispensableFollowers(brokerId, { topicId, state: this.#image, minInSyncReplicas })
+    if (dispensable.length === 0 || this.hasProposal) return
+    const unresponsive = this.#epochState.unresponsiveFollowers(clock.monotonicMs())
+    const cut = dispensable.find((id) => unresponsive.includes(id) || this.#epochState.syncedOffsetOf(id) < 0)
+    if (cut !== undefined) this.#propose(this.#epochState.proposeWithout(cut))
   }
 
   #propose(proposal: IsrProposal): void {

@@ -6,6 +6,7 @@ import type { Timer } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import { type BrokerListener, endpointOf, type MetadataImage, NO_LEADER } from '@ottla/metadata'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
+import type { PeerSigns } from '../../cluster/membership/peer-watch.ts'
 import { ReplicaFetcher, type ReplicaFetcherOptions, type ReplicaFetchSettings } from '../follower/replica-fetcher.ts'
 import { UNRESPONSIVE_FOLLOWER_MS } from '../leader/leader-epoch-state.ts'
 import type { Partition } from '../partition.ts'
@@ -28,6 +29,7 @@ export interface ReplicaFetchersOptions extends Ports, Pick<ReplicaFetcherOption
   readonly onRefused: (brokerId: number) => void
   readonly onUnresponsive: (brokerId: number) => void
   readonly onResponsive: (brokerId: number) => void
+  readonly peers?: PeerSigns | undefined
 }
 
 interface Following {
@@ -121,14 +123,18 @@ export class ReplicaFetchers implements AsyncDisposable {
 
   /** Periodically checks for unresponsive leaders, as long as there are fetchers. */
   #scheduleCheck(): void {
-    const { timers, config, onUnresponsive, onResponsive } = this.#options
-    const sessionMs = config().int('broker.session.timeout.ms')
-    this.#checkTimer = timers.after(sessionMs / CHECKS_PER_SESSION, () => {
+    const { timers, config, onUnresponsive, onResponsive, peers } = this.#options
+    const checkMs = config().int('broker.session.timeout.ms') / CHECKS_PER_SESSION
+    this.#checkTimer = timers.after(checkMs, () => {
       for (const fetcher of this.#fetchers.values()) fetcher.notePart()
       const { unresponsive, stuck, recovered } = this.#leaderWatch.check(this.#fetchers)
       for (const id of recovered) onResponsive(id)
       for (const id of stuck) this.#fetchers.get(id)!.reconnect()
       for (const id of unresponsive) onUnresponsive(id)
+      for (const [id, { responseCount, checks }] of this.#leaderWatch.seen) {
+        if (checks * checkMs >= UNRESPONSIVE_FOLLOWER_MS) peers?.doubt(id)
+        else if (checks === 0 && responseCount > 0) peers?.responded(id)
+      }
       this.#checkTimer = null
       if (this.#fetchers.size > 0) this.#scheduleCheck()
     })
@@ -184,6 +190,11 @@ export interface LivenessChange {
  */
 export class UnresponsiveLeaderWatch {
   readonly #seen = new Map<number, { responseCount: number; checks: number }>()
+
+  /** For each followed leader, the number of its responses, and of the checks since the last one. */
+  get seen(): ReadonlyMap<number, { readonly responseCount: number; readonly checks: number }> {
+    return this.#seen
+  }
 
   check(leaders: ReadonlyMap<number, FollowedLeader>): LivenessChange {
     const recovered = [...this.#seen].flatMap(([id, { checks }]) => {

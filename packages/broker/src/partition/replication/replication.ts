@@ -10,6 +10,7 @@ import { isEligible, type MetadataImage } from '@ottla/metadata'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { FailedLog } from '../../cluster/commands/partition-commands.ts'
 import { Demotions } from '../../cluster/controller/demotions.ts'
+import { LinkCuts } from '../../cluster/controller/link-cuts.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { isRefused } from '../follower/replica-fetcher.ts'
 import { IsrChanges } from '../leader/isr-changes.ts'
@@ -47,6 +48,7 @@ export interface ClusterPorts {
   readonly onUnresponsive: (brokerId: number) => void
   /** Called when an unresponsive leader responds again, or is no longer followed. */
   readonly onResponsive: (brokerId: number) => void
+  readonly peers?: ReplicaFetchersOptions['peers']
 }
 
 export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOptions, keyof ClusterPorts | 'quota'> {
@@ -91,6 +93,7 @@ export class Replication implements AsyncDisposable {
   readonly #fetchers: ReplicaFetchers
   readonly #deadFollowerWatch: DeadFollowerWatch
   #demotions: Demotions | null = null
+  #cuts: LinkCuts | null = null
   #lagTimer: Timer | null = null
   /**
    * Callbacks that check whether a follower that is joining the ISR has died or is lagging, because such a follower
@@ -148,6 +151,16 @@ export class Replication implements AsyncDisposable {
     this.#fetchers.endIdle()
     this.#demotions = Demotions.of(this.#options.image())
     this.#dropDemotedFollowers()
+    this.#cuts = LinkCuts.of(this.#options.image())
+    this.#dropCutFollowers()
+  }
+
+  /** Repeats while a link is cut, because a log may still be opening, or another proposal may be pending. */
+  readonly #dropCutFollowers = (): void => {
+    const cuts = this.#cuts
+    if (cuts === null || this.#isOver) return
+    for (const partition of this.#options.all()) if (!partition.isOffline) partition.leaderRole?.dropCutFollower(cuts)
+    this.#scheduleRecheck(this.#dropCutFollowers)
   }
 
   #dropDemotedFollowers(): void {

@@ -1,0 +1,134 @@
+/**
+ * Decides, from one image, which brokers give way while the link between two live brokers is cut. Each session lists
+ * the brokers that its owner cannot reach (membership/peer-watch.ts). The controller asks who may lead, each leader
+ * asks who must leave its ISR, and every broker asks who may be the controller. Nothing is stored.
+ *
+ * Invariant: a cut causes only elections within the ISR, and shrinks that leave `min.insync.replicas`. So a wrong
+ * verdict on a link loses no committed record.
+ */
+import {
+  AUDIT_MARK,
+  controlsAccess,
+  isEligible,
+  isInternalTopic,
+  type MetadataImage,
+  requiredInSync,
+  type Uuid,
+} from '@ottla/metadata'
+import { failureDomains } from './broker-hosts.ts'
+import type { DemotablePartition } from './demotions.ts'
+
+/** The broker `from` gets no response from the broker `to`. The opposite direction may work. */
+interface Cut {
+  readonly from: number
+  readonly to: number
+}
+
+/** The penalties of a candidate. Each outweighs those before it, and the lowest sum is preferred. */
+const PENALTY = { hasCut: 1, isIsolated: 2, cannotCommit: 4 }
+/** The settings of the topics that brokers write themselves, as they do the internal topics. */
+const WRITTEN_BY_BROKERS = [AUDIT_MARK, 'errors.deadletterqueue.group.enable']
+
+export class LinkCuts {
+  /** The brokers that are cut off from most other hosts. Their cuts do not count against the other ends. */
+  readonly isolated = new Set<number>()
+  readonly #image: MetadataImage
+  readonly #live: ReadonlySet<number>
+  /** The brokers at either end of a cut between two brokers that are not isolated. */
+  readonly #ends: ReadonlySet<number>
+
+  /** Returns null if no link is cut, as is usual. */
+  static of(image: MetadataImage): LinkCuts | null {
+    if (!hasCuts(image)) return null
+    const live = new Set(image.sessions.keys().filter((id) => isEligible(image, id)))
+    const cutsOf = (from: number) => (image.sessions.get(from)!.unreachable ?? []).map((to) => ({ from, to }))
+    const cuts = [...live].flatMap(cutsOf).filter(({ to }) => live.has(to))
+    return cuts.length === 0 ? null : new LinkCuts(image, live, cuts)
+  }
+
+  private constructor(image: MetadataImage, live: ReadonlySet<number>, all: readonly Cut[]) {
+    this.#image = image
+    this.#live = live
+    let cuts = all
+    for (let id = this.#mostIsolated(cuts); id !== null; id = this.#mostIsolated(cuts)) {
+      this.isolated.add(id)
+      cuts = cuts.filter(({ from, to }) => from !== id && to !== id)
+    }
+    this.#ends = new Set(cuts.flatMap(({ from, to }) => [from, to]))
+  }
+
+  /** Whether a better connected broker may be the controller (see `ControllerElection` for the authorizer's part). */
+  isPassedOverAsController(id: number): boolean {
+    const live = [...this.#live]
+    const authorizing = live.filter((other) => controlsAccess(this.#image, other))
+    const penaltyOf = (one: number): number => this.#penaltyOf(one, { servesBrokers: true })
+    return (authorizing.length > 0 ? authorizing : live).some((other) => penaltyOf(other) < penaltyOf(id))
+  }
+
+  /**
+   * Whether another ISR member should lead instead. A single cut moves only the partitions whose leaders must talk to
+   * every broker, and those that would otherwise have too few replicas.
+   */
+  isPassedOver(id: number, partition: DemotablePartition): boolean {
+    const servesBrokers = this.#servesBrokers(partition.topicId)
+    const penaltyOf = (one: number): number =>
+      this.#penaltyOf(one, { servesBrokers }) + (this.#canCommit(one, partition) ? 0 : PENALTY.cannotCommit)
+    const own = penaltyOf(id)
+    return own > 0 && partition.state.isr.some((other) => this.#live.has(other) && penaltyOf(other) < own)
+  }
+
+  /**
+   * Returns the ISR members that the leader should do without, because they cannot reach it. A leader that is about to
+   * be replaced keeps them all, because one of them may be its successor.
+   */
+  dispensableFollowers(leader: number, partition: DemotablePartition): number[] {
+    const cut = partition.state.isr.filter((id) => this.#isCut({ from: id, to: leader }))
+    return cut.length > 0 && this.#canCommit(leader, partition) && !this.isPassedOver(leader, partition) ? cut : []
+  }
+
+  #penaltyOf(id: number, { servesBrokers }: { servesBrokers: boolean }): number {
+    if (this.isolated.has(id)) return PENALTY.isIsolated
+    return servesBrokers && this.#ends.has(id) ? PENALTY.hasCut : 0
+  }
+
+  #canCommit(leader: number, { state, minInSyncReplicas }: DemotablePartition): boolean {
+    const reaching = state.isr.filter((id) => this.#live.has(id) && !this.#isCut({ from: id, to: leader }))
+    return reaching.length >= requiredInSync(state, minInSyncReplicas)
+  }
+
+  #isCut({ from, to }: Cut): boolean {
+    return this.#image.sessions.get(from)?.unreachable?.includes(to) === true
+  }
+
+  #servesBrokers(topicId: Uuid): boolean {
+    const topic = this.#image.topicsById.get(topicId)
+    if (topic === undefined) return false
+    return isInternalTopic(topic.name) || WRITTEN_BY_BROKERS.some((key) => topic.configs.get(key) === 'true')
+  }
+
+  /**
+   * Returns the broker with cuts to the most hosts, if those are more than half of the other hosts. A tie is usual
+   * between two hosts. It goes against the broker that cannot be reached, because its clients may not reach it either,
+   * and then against the host without the controller.
+   */
+  #mostIsolated(cuts: readonly Cut[]): number | null {
+    const domainOf = failureDomains(this.#image)
+    const otherHosts = new Set(this.#live.difference(this.isolated).values().map(domainOf)).size - 1
+    const incoming = Map.groupBy(cuts, ({ to }) => to)
+    const outgoing = Map.groupBy(cuts, ({ from }) => from)
+    const candidates = Array.from(new Set([...incoming.keys(), ...outgoing.keys()]), (id) => {
+      const reporters = new Set(incoming.get(id)?.map(({ from }) => domainOf(from)))
+      const hosts = reporters.union(new Set(outgoing.get(id)?.map(({ to }) => domainOf(to)))).size
+      const hasController = Number(domainOf(id) === domainOf(this.#image.controllerId))
+      return { id, hosts, reporters: reporters.size, hasController }
+    })
+    const [worst] = candidates.sort(
+      (a, b) => b.hosts - a.hosts || b.reporters - a.reporters || a.hasController - b.hasController || b.id - a.id,
+    )
+    return worst !== undefined && worst.hosts * 2 > otherHosts ? worst.id : null
+  }
+}
+
+export function hasCuts({ sessions }: MetadataImage): boolean {
+  return sessions.values().some(({ unreachable }) => unreachable !== undefined)
+}
