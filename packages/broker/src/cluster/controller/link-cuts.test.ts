@@ -41,6 +41,12 @@ for (const [rule, cluster, isolated, controllers] of VERDICTS) {
   })
 }
 
+test('of two hosts that cannot reach each other, the one with fewer leaderships gives way, even as the controller', () => {
+  const unreachable = { 1: [3, 4], 2: [3, 4], 3: [1, 2], 4: [1, 2] }
+  const image = clusterImage([{ leader: 1 }, { leader: 3 }, { leader: 4 }], { ...TWO_HOSTS, unreachable })
+  assert.deepEqual(LinkCuts.of({ ...image, controllerId: 1 })!.isolated, new Set([1, 2]))
+})
+
 test('reports about or from a broker that is down or stopping are no cuts', () => {
   for (const cluster of [{ sessions: [1, 3] }, { stopping: [2] }, { stopping: [1] }])
     assert.equal(LinkCuts.of(clusterImage([], { ...cluster, unreachable: { 1: [2] } })), null)

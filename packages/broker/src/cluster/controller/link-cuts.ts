@@ -50,7 +50,8 @@ export class LinkCuts {
     this.#image = image
     this.#live = live
     let cuts = all
-    for (let id = this.#mostIsolated(cuts); id !== null; id = this.#mostIsolated(cuts)) {
+    const leaderships = leadershipsByHost(image)
+    for (let id = this.#mostIsolated(cuts, leaderships); id !== null; id = this.#mostIsolated(cuts, leaderships)) {
       this.isolated.add(id)
       cuts = cuts.filter(({ from, to }) => from !== id && to !== id)
     }
@@ -109,9 +110,9 @@ export class LinkCuts {
   /**
    * Returns the broker with cuts to the most hosts, if those are more than half of the other hosts. A tie is usual
    * between two hosts. It goes against the broker that cannot be reached, because its clients may not reach it either,
-   * and then against the host without the controller.
+   * and then against the host that leads fewer partitions, such as a new one with wrong credentials.
    */
-  #mostIsolated(cuts: readonly Cut[]): number | null {
+  #mostIsolated(cuts: readonly Cut[], leaderships: ReadonlyMap<string | number, number>): number | null {
     const domainOf = failureDomains(this.#image)
     const otherHosts = new Set(this.#live.difference(this.isolated).values().map(domainOf)).size - 1
     const incoming = Map.groupBy(cuts, ({ to }) => to)
@@ -119,14 +120,24 @@ export class LinkCuts {
     const candidates = Array.from(new Set([...incoming.keys(), ...outgoing.keys()]), (id) => {
       const reporters = new Set(incoming.get(id)?.map(({ from }) => domainOf(from)))
       const hosts = reporters.union(new Set(outgoing.get(id)?.map(({ to }) => domainOf(to)))).size
-      const hasController = Number(domainOf(id) === domainOf(this.#image.controllerId))
-      return { id, hosts, reporters: reporters.size, hasController }
+      return { id, hosts, reporters: reporters.size, led: leaderships.get(domainOf(id)) ?? 0 }
     })
     const [worst] = candidates.sort(
-      (a, b) => b.hosts - a.hosts || b.reporters - a.reporters || a.hasController - b.hasController || b.id - a.id,
+      (a, b) => b.hosts - a.hosts || b.reporters - a.reporters || a.led - b.led || b.id - a.id,
     )
     return worst !== undefined && worst.hosts * 2 > otherHosts ? worst.id : null
   }
+}
+
+/** The controller's role counts as half a leadership, so that it only breaks a tie. */
+function leadershipsByHost(image: MetadataImage): ReadonlyMap<string | number, number> {
+  const byBroker = new Map([[image.controllerId, 0.5]])
+  for (const { partitions } of image.topicsById.values())
+    for (const { leader } of partitions) byBroker.set(leader, (byBroker.get(leader) ?? 0) + 1)
+  const domainOf = failureDomains(image)
+  const byHost = new Map<string | number, number>()
+  for (const [id, count] of byBroker) byHost.set(domainOf(id), (byHost.get(domainOf(id)) ?? 0) + count)
+  return byHost
 }
 
 export function hasCuts({ sessions }: MetadataImage): boolean {

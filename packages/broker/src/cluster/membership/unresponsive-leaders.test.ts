@@ -257,7 +257,7 @@ const CUTS: [rule: string, Cut, isDeposed: boolean][] = [
 
 for (const [rule, { brokers = [1, 2, 3], unreachable }, isDeposed] of CUTS) {
   test(`a broker ${isDeposed ? 'ends' : 'does not end'} the term of a controller if ${rule}`, async () => {
-    const fixture = reportedController([], { brokers })
+    const fixture = reportedController([], { brokers, leader: 1 })
     for (const id of brokers) fixture.sign(id, false, unreachable[id])
     const { unresponsiveLeaders, committed } = reports(fixture)
     unresponsiveLeaders.publish(fixture.image)
