@@ -656,7 +656,12 @@ function makeHandling(
     events,
   })
   const shares = new ShareCoordinator(shared)
-  const shareStates = new ShareStates({ ...shared, coordinator: shares, lines })
+  const shareStates = new ShareStates({
+    ...shared,
+    coordinator: shares,
+    lines,
+    isLeader: ({ topicId, partition }) => partitions.find(topicId, partition)?.isLeader === true,
+  })
   const leaders = new LeaderOffsets({ ...shared, lines })
   const shareOffsets: ShareOffsets = new ShareOffsets({ ...shared, groups, states: shareStates, leaders })
   const newestImage = () => forwarding.caughtUp().then(image)

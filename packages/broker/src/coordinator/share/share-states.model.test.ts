@@ -56,6 +56,7 @@ test('an operation succeeds only once the coordinator of its own partition has e
       timers: time,
       coordinator: { topic },
       lines: { send },
+      isLeader: () => true,
     } as unknown as ShareStatesOptions)
 
     function call(): void {

@@ -13,8 +13,10 @@ function fixture(leaders: readonly (number | undefined)[], scripted: readonly (E
   const requests: string[] = []
   const [leadersLeft, scriptedLeft] = [[...leaders], [...scripted]]
   const leader = () => (leadersLeft.length > 1 ? leadersLeft.shift() : leadersLeft[0])
+  const role = { isLeader: true }
   const states = new ShareStates({
     brokerId: 1,
+    isLeader: () => role.isLeader,
     timers: time,
     coordinator: {
       topic: {
@@ -39,7 +41,7 @@ function fixture(leaders: readonly (number | undefined)[], scripted: readonly (E
       },
     } as unknown as ShareStatesOptions['lines'],
   })
-  return { time, requests, states }
+  return { time, requests, states, role }
 }
 
 test('a request is retried on the new coordinator after the coordinator moves', async () => {
@@ -73,7 +75,7 @@ test('operations of one group in the same event loop iteration are batched into 
   } as unknown as ShareStatesOptions['lines']
   const topic = { coordinatingPartitionOf: async (key: string) => ({ leader: key.endsWith(':9') ? 3 : 2 }) }
   const coordinator = { topic } as unknown as ShareStatesOptions['coordinator']
-  const states = new ShareStates({ brokerId: 1, timers: time, coordinator, lines })
+  const states = new ShareStates({ brokerId: 1, timers: time, coordinator, lines, isLeader: () => true })
   const changes = { stateEpoch: 0, leaderEpoch: 0, startOffset: 5, deliveryCompleteCount: 0, batches: [] }
   const write = (groupId: string, topicId: string, partition: number) =>
     states.write({ groupId, topicId, partition }, changes).then(
@@ -90,6 +92,17 @@ test('operations of one group in the same event loop iteration are batched into 
     'WriteShareGroupState 2 h a:1',
     'WriteShareGroupState 3 g a:9',
   ])
+})
+
+test('a former leader follows a coordinator that moves, but does not wait for one that is unreachable', async () => {
+  const lost = new Error('The broker is unreachable')
+  const { time, requests, states, role } = fixture([2], [lost, 'NOT_COORDINATOR', lost, 'NONE'])
+  const changes = { stateEpoch: 0, leaderEpoch: 0, startOffset: 5, deliveryCompleteCount: 0, batches: [] }
+  const writing = assert.rejects(states.write(ID, changes), { error: 'COORDINATOR_NOT_AVAILABLE' })
+  await time.run(10)
+  role.isLeader = false
+  await time.until(writing)
+  assert.equal(requests.length, 3)
 })
 
 test('a non-retriable error is not retried', async () => {

@@ -36,6 +36,8 @@ export interface ShareStatesOptions extends WithProbes {
   readonly brokerId: number
   readonly coordinator: ShareCoordinator
   readonly lines: Pick<BrokerConnections, 'send'>
+  /** Whether this broker leads the partition, according to its metadata. */
+  readonly isLeader: (id: SharePartitionId) => boolean
   readonly timers: Timers
 }
 
@@ -139,6 +141,9 @@ export class ShareStates implements Disposable {
   /**
    * A deleted topic takes its states with it. Like Kafka's, the coordinator then rejects a read or a write as invalid,
    * which consumers would see as UNKNOWN_SERVER_ERROR. Only a summary is rejected with UNKNOWN_TOPIC_OR_PARTITION.
+   *
+   * A former leader does not wait for an unreachable coordinator, because its consumers wait with it before they turn to
+   * the new leader.
    */
   async #requestAsLeader<A extends AnyApi, Fields>(
     how: { readonly api: A; readonly handle: LocalHandler<A, Fields> },
@@ -146,7 +151,8 @@ export class ShareStates implements Disposable {
     fields: object,
   ): Promise<Fields> {
     try {
-      return await this.#request(how, id, fields)
+      const givesUp = (error: ProtocolError): boolean => error.cause !== undefined && !this.#options.isLeader(id)
+      return await this.#request({ ...how, givesUp }, id, fields)
     } catch (error) {
       if (error instanceof ProtocolError && error.error === 'INVALID_REQUEST') await this.summary(id)
       throw error
@@ -154,7 +160,11 @@ export class ShareStates implements Disposable {
   }
 
   #request<A extends AnyApi, Fields>(
-    how: { readonly api: A; readonly handle: LocalHandler<A, Fields> },
+    how: {
+      readonly api: A
+      readonly handle: LocalHandler<A, Fields>
+      readonly givesUp?: (error: ProtocolError) => boolean
+    },
     id: SharePartitionId,
     fields: object,
   ): Promise<Fields> {
@@ -162,7 +172,10 @@ export class ShareStates implements Disposable {
       timers: this.#options.timers,
       signal: this.#stopped.signal,
       canRetry: (error, failures) =>
-        error instanceof ProtocolError && RETRIABLE_ERRORS.has(error.error) && failures < ATTEMPTS_MAX,
+        error instanceof ProtocolError &&
+        RETRIABLE_ERRORS.has(error.error) &&
+        failures < ATTEMPTS_MAX &&
+        how.givesUp?.(error) !== true,
       backoffMs: (failures) => exponentialBackoffMs(failures, { firstMs: PAUSE_MS, maxMs: PAUSE_MS_MAX }),
     })
   }
