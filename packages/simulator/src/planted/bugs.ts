@@ -7,6 +7,7 @@
 import { BALANCER_BUGS } from './balancer-bugs.ts'
 import { BUCKET_BUGS } from './bucket-bugs.ts'
 import { CONSUMER_BUGS } from './consumer-bugs.ts'
+import { CUT_BUGS } from './cut-bugs.ts'
 import { DISK_BUGS } from './disk-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { ERROR_CODE_BUGS } from './error-code-bugs.ts'
@@ -1019,6 +1020,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...BALANCER_BUGS,
   ...BUCKET_BUGS,
   ...CONSUMER_BUGS,
+  ...CUT_BUGS,
   ...STREAMS_BUGS,
   ...DISKLESS_BUGS,
   ...ERROR_CODE_BUGS,

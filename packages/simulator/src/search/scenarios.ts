@@ -5,6 +5,7 @@ import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
 import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { GROWTH_SCENARIO } from '../consumers/growth-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
+import { LASTING_CUTS_SCENARIO } from '../cuts/lasting-cuts-scenario.ts'
 import { DISKS_SCENARIO } from '../disks/disks-scenario.ts'
 import { KILLS_SCENARIO } from '../kills-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
@@ -33,6 +34,7 @@ export const SCENARIOS: readonly Scenario[] = [
   LOG_SCENARIO,
   KILLS_SCENARIO,
   SITE_OUTAGE_SCENARIO,
+  LASTING_CUTS_SCENARIO,
   COPY_SCENARIO,
   SAFEGUARDS_SCENARIO,
   STALE_SETTINGS_SCENARIO,
