@@ -318,7 +318,7 @@ function* failingTasks({ topics, failures = [] }: Found): Generator<Finding> {
   }
 }
 
-/** Names the partitions that these brokers cannot replicate, because the peer is their leader. Users' topics come first. */
+/** Names the partitions that these brokers cannot replicate, because the peer leads them. Internal ones come last. */
 function acrossLink(topics: readonly TopicDescription[], failures: readonly TaskFailure[]): string {
   const isAffected = ({ leader, replicas }: TopicDescription['partitions'][number]): boolean =>
     failures.some(({ nodeId, subject }) => subject === `broker ${leader}` && replicas.includes(nodeId))

@@ -142,8 +142,8 @@ export class ShareStates implements Disposable {
    * A deleted topic takes its states with it. Like Kafka's, the coordinator then rejects a read or a write as invalid,
    * which consumers would see as UNKNOWN_SERVER_ERROR. Only a summary is rejected with UNKNOWN_TOPIC_OR_PARTITION.
    *
-   * A former leader does not wait for an unreachable coordinator, because its consumers wait with it before they turn to
-   * the new leader.
+   * A former leader does not wait for an unreachable coordinator, because its consumers wait with it before they turn
+   * to the new leader.
    */
   async #requestAsLeader<A extends AnyApi, Fields>(
     how: { readonly api: A; readonly handle: LocalHandler<A, Fields> },
