@@ -78,7 +78,7 @@ async function everywhere(headers: Record<string, string>, query = ''): Promise<
   return [...new Set(await Promise.all(urls.map(ask)))]
 }
 
-async function post(url: string, body: object): Promise<number> {
+async function post(url: string, body: unknown): Promise<number> {
   const headers = { ...bearer(tokenOf('alice')), 'content-type': 'application/json' }
   const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })
   await response.text()
@@ -101,7 +101,7 @@ test('each service acts with the permissions of the token’s user', async () =>
       ['salaries', 403],
     ] as const) {
       assert.equal(await post(`${at('registry')}/subjects/${topic}-value/versions`, { schema: '"string"' }), status)
-      assert.equal(await post(`${at('gateway')}/topics/${topic}/records`, { value: 'one' }), status)
+      assert.equal(await post(`${at('gateway')}/topics/${topic}/records`, 'one'), status)
     }
   }
   // The console asks the registry with the caller's token.
@@ -186,7 +186,7 @@ test('streams end with their token, and a stream with a newer token of the same 
     await events.text(),
     /event: failure\ndata: \{"message":"The token has expired","code":"INVALID_TOKEN"\}\n\n$/,
   )
-  assert.equal(await post(`${hosted('gateway')}/topics/orders/records`, { value: 'later' }), 200)
+  assert.equal(await post(`${hosted('gateway')}/topics/orders/records?raw=value`, 'later'), 200)
   let text = ''
   for await (const part of renewed.body!.pipeThrough(new TextDecoderStream())) {
     text += part

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { systemClock } from '@ottla/base/time'
 import { createAcls } from '@ottla/client/admin'
 import { aclOf } from '@ottla/client/testing/two-brokers.ts'
 import { type FixtureOptions, gatewayFixture } from './testing/gateway-fixture.ts'
@@ -105,35 +106,35 @@ test('with a list of shown fields, no other field leaves in a key, a value or a 
     assert.match((await fixture.gateway.request(URL + query)).text, /^(?!.*secret).*public.*"masked":true/)
 })
 
-test('with protobufJson, a bytes field takes base64, and without it text, also in turns', async () => {
+test('with protobufJson, a bytes field takes base64, and without it hex, also in turns', async () => {
   const schema = 'syntax = "proto3"; message M { int64 id = 1; bytes digest = 2; }'
   await using fixture = await gatewayFixture({ call: registryWith(schema, 'PROTOBUF') })
   const post = (query: string, body: string) => fixture.gateway.request(`${URL}?${query}`, { body })
   const [base64, text] = ['encode=value&protobufJson=true', 'encode=value']
-  for (const query of [base64, text, base64]) await post(query, '{"digest":"AQID"}')
+  for (const query of [base64, text, base64])
+    await post(query, query === text ? '{"digest":"0x41"}' : '{"digest":"AQID"}')
   await post(base64, '{"id":"7","digest":"AQID"}')
   assert.match((await post(base64, '{"digest":"a b"}')).json.message, /digest: expected base64/)
   assert.match((await post(text, '{"id":"7","digest":"AQID"}')).json.message, /protobufJson=true/)
-  assert.match((await post('protobufJson=true', '{}')).json.message, /needs encode/)
+  assert.match((await post(base64, '{"digest":"0x01ff"}')).json.message, /digest: the string looks like hex/)
   const { text: lines } = await fixture.gateway.request(`${URL}?decode=true`)
   assert.deepEqual(
     Array.from(lines.matchAll(/"value":(.*),"headers"/g), ([, value]) => value),
     [
       '{"id":0,"digest":"0x010203"}',
-      '{"id":0,"digest":"AQID"}',
+      '{"id":0,"digest":"0x41"}',
       '{"id":0,"digest":"0x010203"}',
       '{"id":7,"digest":"0x010203"}',
     ],
   )
 })
 
-test('without protobufJson, a bytes field that may be base64 is rejected, as by ottla produce', async (t) => {
+test('without protobufJson, a bytes field that may be base64 is rejected, as by ottla produce', async () => {
   const schema = 'syntax = "proto3"; message M { bytes digest = 1; }'
   await using fixture = await gatewayFixture({ call: registryWith(schema, 'PROTOBUF') })
   const post = (digest: string) => fixture.gateway.request(`${URL}?encode=value`, { body: JSON.stringify({ digest }) })
   assert.equal((await post('0xdeadbeef')).status, 200)
   const { text } = await post('3q2+7w==')
-  t.todo('The gateway and the console can store base64 as text')
   assert.match(text, /protobufJson=true/)
 })
 
@@ -141,4 +142,73 @@ test('protobufJson has no effect on a schema of another type', async () => {
   await using fixture = await gatewayFixture({ call: registryWith(POINT) })
   await fixture.gateway.request(`${URL}?encode=value&protobufJson=true`, { body: '{"x":1,"y":2}' })
   assert.deepEqual((await fixture.gateway.request(`${URL}?decode=true`)).json.value, { x: 1, y: 2 })
+})
+
+test('a registry that fails rejects a write, unless the schema or its absence is known, or the write is raw', async (t) => {
+  let [nowMs, status] = [0, 200]
+  const { monotonicMs } = systemClock
+  t.mock.method(systemClock, 'monotonicMs', () => monotonicMs.call(systemClock) + nowMs)
+  const call: FixtureOptions['call'] = async (request) =>
+    status !== 200
+      ? { status, body: '{}' }
+      : request.url.includes('/t-value/')
+        ? await registryWith('"int"')(request)
+        : { status: 404, body: '{"error_code":40401}' }
+  await using fixture = await gatewayFixture({ call })
+  await fixture.create({ name: '_schemas' })
+  const post = (topic: string, query = '') => fixture.gateway.request(`/topics/${topic}/records${query}`, { body: '1' })
+  const statuses = (...topics: string[]) => Array.fromAsync(topics, async (topic) => (await post(topic)).status)
+  assert.deepEqual(await statuses('t', 'hooks'), [200, 200])
+  status = 503
+  nowMs += 5_000
+  assert.deepEqual(await statuses('t', 'hooks', 'new'), [200, 200, 503])
+  assert.match((await post('new')).json.message, /add raw=value/)
+  assert.equal((await post('new', '?raw=value')).status, 200)
+  status = 403
+  nowMs += 5_000
+  assert.deepEqual(await statuses('t', 'hooks'), [403, 403])
+  const valuesOf = async (topic: string) =>
+    (await fixture.gateway.request(`/topics/${topic}/records`)).lines.map(({ value }) => value)
+  assert.deepEqual(await Array.fromAsync(['t', 'hooks', 'new'], valuesOf), [
+    Array(2).fill('\0\0\0\0\x07\x02'),
+    ['1', '1'],
+    ['1'],
+  ])
+})
+
+test('a caller who may only write must say whether a topic with a subject has encoded records', async () => {
+  await using fixture = await gatewayFixture({ users: ['ann'], call: registryWith('"int"') })
+  await fixture.create({ name: 't' })
+  await createAcls(fixture.admin, [aclOf('ann allow write topic t')])
+  const post = (query: string) => fixture.gateway.request(URL + query, { user: 'ann', body: '1' })
+  assert.match((await post('')).json.message, /you may not read .*raw=value.*encode=value/)
+  assert.match((await post('?encode=value&raw=both')).json.message, /both raw and encoded/)
+  for (const query of ['?raw=value', '?encode=value']) await post(query)
+  const { lines } = await fixture.gateway.request(URL, { user: 'admin' })
+  assert.deepEqual(
+    lines.map(({ value }) => value),
+    ['1', '\0\0\0\0\x07\x02'],
+  )
+})
+
+test('a timestamp in seconds is rejected, unless the line is a copy', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway } = fixture
+  const timestamp = 1_777_636_800
+  assert.match((await gateway.request(`${URL}?timestamp=${timestamp}`, { body: 'a' })).json.message, /like seconds/)
+  assert.match((await gateway.postLines(URL, [{ value: 'a', timestamp }])).json.message, /like seconds/)
+  await gateway.postLines(URL, [{ value: 'a', timestamp, offset: 7 }])
+  assert.equal((await gateway.request(URL)).json.timestamp, timestamp)
+})
+
+test('the fields that a Protobuf schema lacks are returned, unless masks could not identify them', async () => {
+  const call = registryWith('syntax = "proto3"; message M { int32 id = 1; }', 'PROTOBUF')
+  for (const [settings, expected] of [
+    [{}, { id: 1, '@unknown': '0x120141' }],
+    [MASKED, { id: 1 }],
+  ] as const) {
+    await using fixture = await gatewayFixture({ settings, call })
+    await fixture.gateway.request(URL, { body: '\0\0\0\0\x07\0\x08\x01\x12\x01A' })
+    assert.deepEqual((await fixture.gateway.request(`${URL}?decode=true`)).json.value, expected)
+  }
 })

@@ -2,21 +2,15 @@
  * Converts between JSON and record bytes, using only the schemas that the caller may read. Every record that leaves the
  * gateway passes through `jsonOf`, which applies the console's field masking.
  */
-import { systemRandom } from '@ottla/base'
+import { BoundedMap } from '@ottla/base'
 import type { HttpClient } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { RegistryConnection, SchemaRegistry, schemaOf } from '@ottla/client/registry'
-import { jsonBytes } from '@ottla/insight/record-json'
-import {
-  type JsonEncoder,
-  jsonEncoder,
-  type Masks,
-  protobufJsonConversion,
-  RecordReader,
-  Schemas,
-} from '@ottla/insight/records'
+import { RegistryConnection, subjectPath } from '@ottla/client/registry'
+import { jsonBytes, type Part } from '@ottla/insight/record-json'
+import { hasNoSchemas, type Masks, PartEncoder, RecordReader, type Remedies, Schemas } from '@ottla/insight/records'
 import type { Content, ReasonCode } from '@ottla/insight/views'
 import { HttpError } from '@ottla/service'
 import { RecentResults } from './recent-results.ts'
@@ -25,22 +19,21 @@ export interface RegistryAccess {
   readonly urls: readonly string[]
   /** Sends a request to the registry, with its credentials. */
   readonly request: HttpClient
+  readonly isBuiltIn: boolean
 }
-
-export type Part = 'key' | 'value'
 
 export interface EncodingOptions {
   readonly part: Part
+  /** Whether the caller has asked for the topic's schema. */
+  readonly isChosen: boolean
   /** Whether the bytes fields of a Protobuf schema are base64. */
   readonly protobufJson: boolean
+  readonly message: string | undefined
 }
-
-/** Encodes JSON text with a schema. Rejects if the text is not JSON, or does not match the schema. */
-export type Encode = (json: string) => Promise<Buffer>
 
 /** The maximum time until a newly registered schema version is used for encoding. */
 const LATEST_AGE_MS_MAX = 5_000
-const REGISTRY_TIMEOUT_MS = 5_000
+const ENCODERS_MAX = 1_000
 /** Transient decoding failures, for which a retry may succeed. */
 const TEMPORARY: readonly (ReasonCode | undefined)[] = ['registry-slow', 'registry-away', 'registry-refuses']
 const STATUS: Readonly<Record<SchemaRegistryError['code'], number>> = {
@@ -62,30 +55,27 @@ export interface JsonOptions {
 }
 
 export class CallerSchemas {
-  readonly #registry: { readonly connection: RegistryConnection; readonly formats: SchemaRegistry } | null
+  readonly #client: Client
+  readonly #registry: RegistryConnection | null
+  readonly #isBuiltIn: boolean
   readonly #isMasked: boolean
   readonly #schemas: Schemas
   readonly #reader: RecordReader
-  readonly #latest = new RecentResults<Encode>(systemClock, LATEST_AGE_MS_MAX)
-  /**
-   * Compiled encoders by schema id and subject. They are cached because compiling is expensive and a schema never
-   * changes.
-   */
-  readonly #formats = new RecentResults<JsonEncoder>(systemClock, Number.POSITIVE_INFINITY)
+  readonly #latest = new RecentResults<PartEncoder | null>(systemClock, LATEST_AGE_MS_MAX)
+  /** The last result of each lookup. Compiling a schema is expensive, and the registry may be unavailable. */
+  readonly #previous = new BoundedMap<string, PartEncoder | null>(ENCODERS_MAX)
+  /** False until the built-in registry is known to be in use, because a request would start its thread. */
+  #isInUse: boolean
 
-  constructor(access: RegistryAccess | null, masks: Masks | null) {
-    this.#registry = access && {
-      connection: new RegistryConnection({ urls: access.urls, login: null }, access.request),
-      formats: new SchemaRegistry({
-        url: access.urls,
-        timeoutMs: REGISTRY_TIMEOUT_MS,
-        ports: { clock: systemClock, timers: systemTimers, random: systemRandom, request: access.request },
-      }),
-    }
+  constructor(client: Client, { access, masks }: { access: RegistryAccess | null; masks: Masks | null }) {
+    this.#client = client
+    this.#registry = access && new RegistryConnection({ urls: access.urls, login: null }, access.request)
+    this.#isBuiltIn = access?.isBuiltIn === true
+    this.#isInUse = !this.#isBuiltIn
     this.#isMasked = masks !== null
     // Every id is looked up, because a caller cannot reload a page to get a value that was skipped.
     const options = { clock: systemClock, timers: systemTimers, unknownMax: Number.POSITIVE_INFINITY }
-    this.#schemas = new Schemas(this.#registry?.connection ?? null, options)
+    this.#schemas = new Schemas(this.#registry, options)
     this.#reader = new RecordReader(this.#schemas, masks)
   }
 
@@ -101,34 +91,36 @@ export class CallerSchemas {
     return JSON.stringify({ topic, partition, offset, timestamp, key, value, headers })
   }
 
-  /** Returns an encoder for the latest schema of the topic's subject. Rejects with HttpError. */
-  encoderOf(topic: string, { part, protobufJson }: EncodingOptions): Promise<Encode> {
-    const subject = `${topic}-${part}`
-    return this.#latest.get(`${protobufJson} ${subject}`, async () => {
-      const encode = await this.#latestFormat(subject, protobufJson).catch((error) => {
-        throw registryFailure(error, subject)
+  /** Returns null if the topic has no schema for the part, and the caller has not asked for one. */
+  encoderOf(topic: string, options: EncodingOptions): Promise<PartEncoder | null> {
+    const key = JSON.stringify([topic, options])
+    return this.#latest.get(key, async () => {
+      const previous = this.#previous.get(key)
+      const encoder = await this.#lookUp(topic, options, previous).catch((error) => {
+        if (previous !== undefined && error instanceof SchemaRegistryError && error.isTemporary) return previous
+        throw error
       })
-      return async (json) => {
-        try {
-          return await encode(json, { topic, part, headers: [] })
-        } catch (error) {
-          throw registryFailure(error, subject)
-        }
-      }
+      this.#previous.set(key, encoder)
+      return encoder
     })
   }
 
-  async #latestFormat(subject: string, protobufJson: boolean): Promise<JsonEncoder> {
-    if (this.#registry === null)
-      throw new HttpError(400, 'No schema registry is configured: set gateway.schema.registry.url')
-    const { connection, formats } = this.#registry
-    const latest = await connection.requestObject({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
-    const [id, type] = [Number(latest['id']), latest['schemaType']]
-    return await this.#formats.get(`${id} ${protobufJson} ${subject}`, async () => {
-      const isBase64 = protobufJson && type === 'PROTOBUF'
-      const convert = isBase64 ? await protobufJsonConversion(await schemaOf(connection, latest), null) : undefined
-      return jsonEncoder(formats, { id, type, convert })
-    })
+  async #lookUp(topic: string, options: EncodingOptions, previous?: PartEncoder | null): Promise<PartEncoder | null> {
+    const { part, isChosen } = options
+    const client = this.#client
+    const registry = this.#registry
+    // Requests share a lookup, so none of them may abort it.
+    const { signal } = new AbortController()
+    if (registry === null && !isChosen) return null
+    if (registry === null) throw new HttpError(400, 'No schema registry is configured: set gateway.schema.registry.url')
+    const form = { ...options, topic, registry, optionNames: remediesOf(part) }
+    if (isChosen) {
+      const latest = await registry.requestObject({ path: `${subjectPath(`${topic}-${part}`)}/versions/latest` })
+      return previous != null && previous.schema.id === latest['id'] ? previous : await PartEncoder.of(latest, form)
+    }
+    this.#isInUse ||= !(await hasNoSchemas(client, signal))
+    if (!this.#isInUse) return null
+    return await PartEncoder.ofTopic({ ...form, client, isBuiltIn: this.#isBuiltIn, needsRead: true, previous, signal })
   }
 
   async #displayed(record: ConsumerRecord, { decode, isJob = false }: JsonOptions): Promise<string> {
@@ -150,9 +142,12 @@ export class CallerSchemas {
       const isText = bytes !== null && (this.#isMasked || content.scalar !== undefined)
       return JSON.stringify(isText ? content.text : jsonBytes(bytes))
     }
-    const headers = row.headers.map(
-      ({ name, value }, i) =>
-        `{"key":${JSON.stringify(name)},"value":${jsonOf(value, record.headers[i]!.value, false)}}`,
+    // Beside the header with its schema id, a POST would take a decoded string for the encoded bytes.
+    const stale = (['key', 'value'] as const).filter((part) => decode && row[part].scalar === 'string')
+    const headers = row.headers.flatMap(({ name, value }, i) =>
+      stale.some((part) => name === `__${part}_schema_id`)
+        ? []
+        : [`{"key":${JSON.stringify(name)},"value":${jsonOf(value, record.headers[i]!.value, false)}}`],
     )
     const { topic, partition, offset, timestampMs: timestamp } = record
     const isMasked = [row.key, row.value, ...row.headers.map(({ value }) => value)].some(({ masked }) => masked)
@@ -185,9 +180,20 @@ function isJson({ as, text, scalar }: Content): boolean {
   }
 }
 
-function registryFailure(error: unknown, subject: string): unknown {
+function remediesOf(part: Part): Remedies {
+  return {
+    protobufJson: 'protobufJson=true',
+    message: part === 'key' ? 'keyMessage=NAME' : 'message=NAME',
+    raw: `add raw=${part}`,
+    encode: `add encode=${part}`,
+    decode: 'decode=true',
+    split: 'To write several values, send one on each line, and add lines=values',
+  }
+}
+
+/** Converts an error of the registry, and returns any other as it is. */
+export function registryFailure(error: unknown, { subject, advice }: { subject: string; advice: string }): unknown {
   if (!(error instanceof SchemaRegistryError)) return error
-  return new HttpError(STATUS[error.code], `Cannot use the schema of the subject "${subject}": ${error.message}`, {
-    cause: error,
-  })
+  const message = `Cannot use the schema of the subject "${subject}": ${error.message}${advice}`
+  return new HttpError(STATUS[error.code], message, { cause: error })
 }

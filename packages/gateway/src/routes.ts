@@ -16,6 +16,7 @@ export const ref = (name: string): JsonSchema => ({ $ref: `#/components/schemas/
 const TEXT = { type: 'string' }
 const FLAG = { type: 'boolean' }
 const NATURAL = { type: 'integer', minimum: 0 }
+const PARTS = { type: 'string', enum: ['value', 'key', 'both'] }
 const DECODE = {
   description:
     'Returns keys and values that are JSON objects or arrays, or that have a schema, as JSON instead of text or base64.',
@@ -54,12 +55,17 @@ export const WRITE_RECORDS: RouteDefinition = {
     tombstone: { description: 'Writes a single record with a null value. The body must be empty.', schema: FLAG },
     encode: {
       description:
-        'Whether the key, the value or both are JSON to be encoded with the latest schema of the subject NAME-key or NAME-value.',
-      schema: { type: 'string', enum: ['value', 'key', 'both'] },
+        'The parts that must be encoded, from JSON, with the latest schema of the subject NAME-key or NAME-value. Default: those that have such a subject.',
+      schema: PARTS,
     },
+    raw: { description: 'The parts that are stored as they are, although they have a subject.', schema: PARTS },
+    message: {
+      description: 'The Protobuf message of the values. Default: the first in the schema, if no other fits.',
+      schema: TEXT,
+    },
+    keyMessage: { description: 'Like `message`, but for keys.', schema: TEXT },
     protobufJson: {
-      description:
-        "With `encode`: the JSON is that of Protobuf's libraries, in which bytes are base64 and not text. Other schema types ignore it.",
+      description: "The JSON is that of Protobuf's libraries, in which bytes are base64. Other schema types ignore it.",
       schema: FLAG,
     },
   },

@@ -90,7 +90,10 @@ function callerSchemas(settings: ServiceSettings): (client: Client, caller: Call
   const external = externalRegistry(settings)
   const known = new PerClient<CallerSchemas>()
   return (client, { callService: request }) =>
-    known.of(client, () => new CallerSchemas(external ?? (request && { urls: [BUILT_IN_REGISTRY], request }), masks))
+    known.of(client, () => {
+      const access = external ?? (request && { urls: [BUILT_IN_REGISTRY], request, isBuiltIn: true })
+      return new CallerSchemas(client, { access, masks })
+    })
 }
 
 /** An external registry is accessed with the configured credentials, which all callers share. */
@@ -103,6 +106,7 @@ function externalRegistry(settings: ServiceSettings): RegistryAccess | null {
     token === null ? userInfo && `Basic ${Buffer.from(userInfo).toString('base64')}` : `Bearer ${token}`
   return {
     urls: url.split(',').map((one) => one.trim()),
+    isBuiltIn: false,
     request: (sent) => httpRequest({ ...sent, headers: { ...sent.headers, ...(authorization && { authorization }) } }),
   }
 }

@@ -8,6 +8,8 @@ import { parseIsoTime } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
 
+export type Part = 'key' | 'value'
+
 /** Thrown if an input line is malformed. */
 export class InputError extends Error {
   readonly line: number
@@ -49,28 +51,32 @@ export interface LeftOut {
   readonly position: readonly [topic: unknown, partition: unknown, offset: unknown]
 }
 
+interface Encoder {
+  readonly isFound: boolean
+  copiedId(bytes: Buffer, headers: NonNullable<ProducerRecord['headers']>): string | null
+}
+
 export interface JsonOptions {
   /** The headers that are added to each record. */
   readonly headers: readonly { readonly key: string; readonly value: string }[]
   /** Overrides the partition of each line. */
   readonly partition: number | null
-  /**
-   * Whether this key or value is JSON that is stored verbatim, without loss of precision. By default, only a string,
-   * null and `{"base64": "…"}` are accepted.
-   */
-  readonly isJson?: (part: 'key' | 'value', parsed: unknown) => boolean
+  /** The parts that have a schema. Such a part is JSON text, unless it is bytes for a schema that was found. */
+  readonly encoders?: ReadonlyMap<Part, Encoder> | undefined
   /** What to do about a line with unknown fields. */
   readonly advice?: string
+  /** Ends the error for a line that is not one object. */
+  readonly splitAdvice?: string
   /** Called for each line that is skipped because its transaction is not committed. */
   readonly onLeftOut: (record: LeftOut) => void
 }
 
 /** Reads `{"key": …, "value": …, "headers": …, "partition": 1, "timestamp": …}`, as `consume --json` writes it. */
 export function jsonLines(options: JsonOptions): (line: Buffer, lineNumber: number) => ProducerRecord | null {
-  const { isJson, advice = 'put other JSON into "value"' } = options
+  const { encoders, advice = 'put other JSON into "value"', splitAdvice = '' } = options
   return (line, lineNumber) => {
     if (isBlank(line)) return null
-    const fields = knownFields(parseObject(line, lineNumber), { known: RECORD_FIELDS, advice, lineNumber })
+    const fields = knownFields(parseObject(line, lineNumber, splitAdvice), { known: RECORD_FIELDS, advice, lineNumber })
     const transaction = transactionOf(fields['transaction'], lineNumber)
     if (transaction !== null) {
       options.onLeftOut({ transaction, position: [fields['topic'], fields['partition'], fields['offset']] })
@@ -79,12 +85,18 @@ export function jsonLines(options: JsonOptions): (line: Buffer, lineNumber: numb
     if (fields['value'] === undefined)
       throw new InputError(lineNumber, 'it has no "value"; for a tombstone, use "value": null')
     const partition = partitionOf(options.partition ?? fields['partition'], lineNumber)
-    const timestampMs = timestampOf(fields['timestamp'], lineNumber)
+    const timestampMs = timestampOf(fields, lineNumber)
     const headers = [...options.headers, ...headersOf(fields['headers'], lineNumber)]
-    const partOf = (part: 'key' | 'value'): string | Buffer | null =>
-      fields[part] != null && isJson?.(part, fields[part])
-        ? memberText(line.toString(), part)
-        : bytesOf(fields[part], part, lineNumber)
+    const partOf = (part: Part): string | Buffer | null => {
+      const [given = null, encoder] = [fields[part], encoders?.get(part)]
+      if (given === null) return null
+      if (encoder?.isFound === false || !(typeof given === 'string' || isBase64(given)))
+        return memberText(line.toString(), part)
+      const content = bytesOf(given, part, lineNumber)
+      if (encoder === undefined || typeof content !== 'string') return content
+      const bytes = Buffer.from(content)
+      return encoder.copiedId(bytes, headers) === null ? JSON.stringify(content) : bytes
+    }
     return {
       key: partOf('key'),
       value: partOf('value'),
@@ -101,7 +113,7 @@ function isBlank(line: Buffer): boolean {
   return line.length === 0 || (line[0]! <= 32 && line.every((byte) => byte <= 32))
 }
 
-function parseObject(line: Buffer, lineNumber: number): JsonObject {
+function parseObject(line: Buffer, lineNumber: number, advice: string): JsonObject {
   if (!isUtf8(line))
     throw new InputError(lineNumber, 'it is not UTF-8; specify its encoding, for example --encoding windows-1252')
   let parsed: unknown
@@ -111,10 +123,13 @@ function parseObject(line: Buffer, lineNumber: number): JsonObject {
     if (line.includes(0))
       throw new InputError(lineNumber, 'it has a zero byte; specify its encoding, for example --encoding utf-16le')
     const cause = error instanceof Error ? error.message : error
-    throw new InputError(lineNumber, `it is not a JSON object (${cause}); each line must contain a whole object`)
+    throw new InputError(
+      lineNumber,
+      `it is not a JSON object (${cause}); each line must contain a whole object${advice}`,
+    )
   }
   if (!isObject(parsed))
-    throw new InputError(lineNumber, 'it is not a JSON object; each line must contain a whole object')
+    throw new InputError(lineNumber, `it is not a JSON object; each line must contain a whole object${advice}`)
   return parsed
 }
 
@@ -163,7 +178,7 @@ function memberText(json: string, name: string): string {
 }
 
 /** Whether the parsed key or value is `{"base64": "…"}`. */
-export function isBase64(value: unknown): value is { readonly base64: string } {
+function isBase64(value: unknown): value is { readonly base64: string } {
   return isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1
 }
 
@@ -171,7 +186,7 @@ export function isBase64(value: unknown): value is { readonly base64: string } {
  * Whether the text is valid base64. A single character in the last group encodes no byte, which indicates a truncated
  * text.
  */
-export function isValidBase64(text: string): boolean {
+function isValidBase64(text: string): boolean {
   return /^[\w+/-]*={0,2}$/.test(text) && text.replace(/==?$/, '').length % 4 !== 1
 }
 
@@ -223,8 +238,19 @@ function transactionOf(value: unknown, lineNumber: number): LeftOut['transaction
   throw new InputError(lineNumber, `transaction is not one of ${TRANSACTION_STATES.join(', ')}`)
 }
 
-function timestampOf(value: unknown, lineNumber: number): number | null {
+/** Whether a timestamp has ten digits: as milliseconds it is a day in early 1970, but as seconds a day since 2001. */
+export function isLikelySeconds(timestamp: number): boolean {
+  return timestamp >= 1e9 && timestamp < 1e10
+}
+
+function timestampOf({ timestamp: value, offset }: JsonObject, lineNumber: number): number | null {
   if (value === undefined || value === null) return null
+  // A line with an offset is a copy of a record that has this timestamp.
+  if (typeof value === 'number' && isLikelySeconds(value) && offset === undefined)
+    throw new InputError(
+      lineNumber,
+      'the timestamp looks like seconds, and as milliseconds it is in 1970. Write it in milliseconds, or as an ISO 8601 time',
+    )
   const timeMs = typeof value === 'string' ? parseIsoTime(value) : value
   if (typeof timeMs === 'number' && Number.isSafeInteger(timeMs)) return timeMs
   throw new InputError(lineNumber, 'timestamp is not an integer number of milliseconds or an ISO 8601 time')

@@ -51,7 +51,7 @@ test("Debezium's types are converted on request, in both directions", () => {
     assert.deepEqual(codec(schema).decode(bytes), { x: stored })
     assert.deepEqual(codec(schema, { connectTypes: true }).decode(bytes), { x: shown })
     // `ottla produce` takes what `ottla consume --decode` prints, and what earlier releases printed.
-    for (const options of [{ connectTypes: true }, { input: 'json' as const }]) {
+    for (const options of [{ connectTypes: true }, { input: { bytesOf: Buffer.from } }]) {
       for (const x of [shown, stored]) assert.deepEqual(codec(schema, options).encode({ x }), bytes, shown)
     }
   }

@@ -70,7 +70,8 @@ export function connectType(name: unknown, stored: string): ConnectType | null {
 export function variableDecimal<T>(make: ValueMaker<T>, bytes: Buffer, scale: number): T {
   if (Math.abs(scale) > SCALE_MAX) throw new FormatError(`a decimal has the scale ${scale}`)
   const unscaled = integerFromBytes(bytes)
-  return scale < 0 ? make.decimal(unscaled * 10n ** BigInt(-scale), 0) : make.decimal(unscaled, scale)
+  if (scale >= 0) return make.decimal(unscaled, scale)
+  return make.powerOfTen?.(unscaled, -scale) ?? make.decimal(unscaled * 10n ** BigInt(-scale), 0)
 }
 
 export function isDecimalInput(value: unknown): boolean {
@@ -80,6 +81,8 @@ export function isDecimalInput(value: unknown): boolean {
 /** Splits a decimal such as `'12.50'` into its unscaled value and the scale that it is written with. */
 export function decimalParts(value: unknown): { unscaled: bigint; scale: number } {
   if (!isDecimalInput(value)) throw wrongType('a decimal number as a string', value)
+  const [, digits, exponent] = /^(-?\d+)e(\d{1,3})$/.exec(String(value)) ?? []
+  if (digits !== undefined) return { unscaled: BigInt(digits), scale: 0 - Number(exponent) }
   const scale = String(value).split('.')[1]?.length ?? 0
   return { unscaled: decimalFromText(String(value), scale), scale }
 }

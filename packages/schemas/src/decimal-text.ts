@@ -18,6 +18,10 @@ export function decimalFromText(text: string, scale: number): bigint {
   return sign === '-' ? -unscaled : unscaled
 }
 
+export function precisionOf(unscaled: bigint): number {
+  return String(unscaled).replace('-', '').length
+}
+
 /** Decodes a big-endian two's-complement integer. */
 export function integerFromBytes(bytes: Buffer): bigint {
   return bytes.length === 0 ? 0n : BigInt.asIntN(8 * bytes.length, BigInt(`0x${bytes.toString('hex')}`))

@@ -6,7 +6,7 @@ export { ByteReader, FormatError } from './byte-reader.ts'
 export { ByteWriter } from './byte-writer.ts'
 export { decimalText } from './decimal-text.ts'
 export { isInstance, tagOf } from './exact-values.ts'
-export type { Input } from './json-input.ts'
+export type { JsonInput } from './json-input.ts'
 export { type Longs, plainValues } from './plain-values.ts'
 export {
   type Decode,
@@ -21,4 +21,4 @@ export {
 export { isInRange, timeFromText, timeText } from './time-text.ts'
 export { type StoredTime, type Temporal, uuidText, type ValueMaker } from './value-maker.ts'
 export { guidHeader, readSchema, schemaHeader, splitSchemaId, withId } from './wire-format.ts'
-export { WrittenNumber } from './written-number.ts'
+export { parseExact, WrittenNumber } from './written-number.ts'

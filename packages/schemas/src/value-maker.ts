@@ -31,10 +31,10 @@ export interface ValueMaker<T> {
   double(value: number): T
   /** The bytes are a view of the record, so copy them to retain them. */
   bytes(value: Buffer): T
-  /** Replaces `bytes` in a union that also has a branch for strings, if the two would look alike. */
-  bytesBesideText?(value: Buffer): T
   string(value: string): T
   decimal(unscaled: bigint, scale: number): T
+  /** Replaces `decimal` for a negative scale, which is otherwise multiplied out. */
+  powerOfTen?(unscaled: bigint, exponent: number): T
   time(value: number | bigint, time: StoredTime): T
   /** Replaces `string` and `integer` for such a time. */
   temporal?(text: string, type: Temporal): T

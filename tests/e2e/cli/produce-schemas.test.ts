@@ -40,21 +40,23 @@ test("every form of input gets the topic's schemas, unless it opts out", async (
     '--json': '{"key":"a","value":{"id":1}}',
     '--whole --key "a"': '{\n"id": 1\n}',
     '--schema latest -k |': '"a"|{"id":1}\n',
+    '-k :': 'a:{"id":1}\n',
+    '--key a': '{"id":1}\n',
+    '--csv --key a': 'id\n1\n',
     '--csv --key-field name': 'name,id\na,1\n',
   }
   for (const [options, file] of Object.entries(inputs)) assert.equal(await produce(`forms ${options}`, file), '')
   const stored = await storedIn('forms')
-  assert.deepEqual(stored, Array(5).fill(stored[0]))
+  assert.deepEqual(stored, Array(8).fill(stored[0]))
   assert.deepEqual((await linesOf('forms', '%k %v'))[0], '"a" {"id":1}')
   assert.equal(await produce('forms --csv --dry-run --quiet', 'id\n1\n'), '{"value":{"id":1}}\n')
 
-  assert.match(await produce('forms', 'hello\n', 1), /not JSON.*\n.*add --schema none/)
-  assert.match(await produce('forms -k |', 'a|{"id":1}\n', 1), /key is not JSON.*\n.*add --key-schema none/)
-  assert.match(await produce('forms --csv --number-fields id', 'id\n1\n', 2), /topic's schema.*--schema none/)
-  for (const option of ['--schema none', '--encoding raw']) await produce(`forms -k | ${option}`, 'a|hello\n')
+  assert.match(await produce('forms', 'hello\n', 1), /^(?!.*--schema none).*not JSON/s)
+  assert.match(await produce('forms --csv --number-fields id', 'id\n1\n', 2), /topic's schema.*Omit it/)
   await produce('forms -k | --key-schema none', 'a|{"id":1}\n')
+  for (const option of ['--schema none', '--encoding raw']) await produce(`forms -k | ${option}`, 'a|hello\n')
   const plain = [Buffer.from('a'), Buffer.from('hello')]
-  assert.deepEqual((await storedIn('forms')).slice(5), [plain, plain, [plain[0], stored[0]![1]]])
+  assert.deepEqual((await storedIn('forms')).slice(stored.length), [[plain[0], stored[0]![1]], plain, plain])
 })
 
 test('what consume prints is stored as the same bytes, in each format', async () => {
@@ -133,8 +135,8 @@ test('a time in another unit than its field is stored only with the option that 
   await produce('units', '{"at":"1970-01-20T00:00:00Z","all":[1709287200123000]}')
   assert.deepEqual(await linesOf('units'), [
     '{"at":"2024-03-01T10:00:00.123000Z","all":[]}',
-    '{"at":null,"all":["2024-03-01T10:00:00.123000Z"]}',
-    '{"at":"1970-01-20T00:00:00.000000Z","all":["2024-03-01T10:00:00.123000Z"]}',
+    '{"at":null,"all":[{"long":"2024-03-01T10:00:00.123000Z"}]}',
+    '{"at":"1970-01-20T00:00:00.000000Z","all":[{"long":"2024-03-01T10:00:00.123000Z"}]}',
   ])
 })
 
@@ -206,5 +208,32 @@ test('a key field is encoded with the key schema, and a timestamp column need no
   assert.deepEqual(
     [await linesOf('single', '%k'), await linesOf('pair', '%k'), await linesOf('wrapped', '%k')],
     [['"a"'], ['{"id":1,"shop":"a"}', '{"id":2,"shop":"b"}'], ['{"id":9007199254740993}', '{"id":2}']],
+  )
+})
+
+test('the error for a JSON array or a pretty-printed file names the option that loads it', async () => {
+  await create('split', { value: record({ id: 'long' }) })
+  const rows = [{ id: 1 }, { id: 2 }]
+  const pretty = (value: unknown) => JSON.stringify(value, null, 2)
+  const inputs = [
+    ['', JSON.stringify(rows)],
+    ['', pretty(rows)],
+    ['', rows.map(pretty).join('\r\n')],
+    ['', '{"id":1}\r{"id":2}\r'],
+    [' --key-field id', JSON.stringify(rows)],
+    [' --json', pretty(rows.map((value) => ({ value })))],
+  ] as const
+  for (const [options, file] of inputs) {
+    assert.match(await produce(`split${options}`, file, 1), /Line 1: .*add --split-json/s)
+    await produce(`split${options} --split-json`, file)
+  }
+  const broken = '[{"id":1},{"id":2,},{"id":2}]'
+  assert.match(await produce('split --split-json', broken, 1), /Line 2: it is not JSON.*--ignore-lines 1-2/s)
+  await produce('split --split-json --ignore-lines 1-2', broken)
+  assert.deepEqual(
+    await linesOf('split'),
+    Array(inputs.length + 1)
+      .fill(['{"id":1}', '{"id":2}'])
+      .flat(),
   )
 })

@@ -114,7 +114,7 @@ test('produce encodes JSON and reports an invalid line, and consume decodes only
   assert.deepEqual(
     lines.map((line) => /"key":.*(?=,"headers")/.exec(line)![0]),
     [
-      '"key":"k","value":{"id":9223372036854775807,"cover":"hi"}',
+      '"key":"k","value":{"id":9223372036854775807,"cover":"0x6869"}',
       '"key":null,"value":null',
       '"key":null,"value":"plain"',
     ],

@@ -9,7 +9,13 @@ const ottla = ottlaAt(cluster.bootstrap)
 after(() => cluster[Symbol.asyncDispose]())
 
 const TEXTS = ['', ' a\n', 'NULL', '1', 'a, b', `c'"\\`, '{"a":1}', 'k=v', '\\N', 'é']
-const BYTES = ['', '0x01ff5c41', '0x016666', '0x30783031', 'a \\x41', "it's"]
+const BYTES = [
+  '',
+  '0x01ff5c41',
+  '0x016666',
+  '0x30783031',
+  ...['a \\x41', "it's", 'AQID', 'hello'].map((text) => `0x${Buffer.from(text).toString('hex')}`),
+]
 const DOUBLES = ['NaN', '-Infinity', 1e21, 1.209, 5e-324, 2 ** 59, 0]
 const INSTANTS = ['2024-03-01T00:30:00.000001Z', '0001-01-01T00:00:00Z', '9999-12-31T23:59:59Z']
 
@@ -117,5 +123,5 @@ test('an export of JSON Schema records loads again', async () => {
 test('JSON lines with escaped bytes get an error that names the option', async () => {
   await ottla(['schema', 'register', 'escaped-value', '/schema.avsc'], { file: '"bytes"' })
   const text = await ottla(['produce', 'escaped', '--schema', 'latest'], { file: '"\\\\x01\\\\xFF"', code: 1 })
-  assert.match(text, /may be text.*--bytes escaped/)
+  assert.match(text, /--bytes: .*escaped/)
 })

@@ -78,8 +78,9 @@ const TYPES: Readonly<Record<string, Type>> = {
     protobuf: 'bytes',
     cases: [
       ['0x01ff', '01ff'],
-      ['hello', '68656c6c6f'],
-      ['é', 'c3a9'],
+      ['0x1ff', null],
+      ['hello', null],
+      ['é', null],
     ],
   },
 }

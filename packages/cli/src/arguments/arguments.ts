@@ -5,6 +5,7 @@
  */
 import { errorMessageOf } from '@ottla/base'
 import { formatIsoTime, parseIsoTime } from '@ottla/base/time'
+import { isLikelySeconds } from '@ottla/insight/record-json'
 
 /** Thrown for invalid arguments. The command exits with code 2. */
 export class UsageError extends Error {
@@ -181,11 +182,6 @@ function escapedByte(sequence: string, text: string): number {
  * end offset.
  */
 const TIME_MS_MAX = 253_402_300_799_999
-
-/** Whether a timestamp has ten digits: as milliseconds it is a day in early 1970, but as seconds a day since 2001. */
-export function isLikelySeconds(timestamp: number): boolean {
-  return timestamp >= 1e9 && timestamp < 1e10
-}
 
 function timeOf(digits: string): number {
   const timeMs = safeInteger(digits)

@@ -72,8 +72,8 @@ test(
     const cases: [input: string, options: string, key: string, value: string][] = [
       [' \t\n\n "a"\n', '--quiet', 'null', encoded('a')],
       ['"k":"a"\n', '--key-separator :', encoded('k'), encoded('a')],
+      ['k:"a"\n', '--key-separator : --schema other', encoded('k'), encoded('a', '\x02')],
       ['k:"a"\n', '--key-separator : --key-schema none', 'k', encoded('a')],
-      ['"k":"a"\n', '--key-separator : --schema other', encoded('k'), encoded('a', '\x02')],
     ]
     for (const [input, options] of cases) assert.equal(await load(contextOf(cluster, input), options), '')
     assert.deepEqual(

@@ -8,22 +8,29 @@ import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { BrokersUnreachableError } from '@ottla/client/errors'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
-import { InputError, isBase64, jsonLines, type LeftOut } from '@ottla/insight/record-json'
-import { isLikelySeconds, LIST_FILE_BYTES_MAX, parseEscapes, UsageError } from '../arguments/arguments.ts'
+import { InputError, jsonLines, type LeftOut, type Part } from '@ottla/insight/record-json'
+import { LIST_FILE_BYTES_MAX, parseEscapes, UsageError } from '../arguments/arguments.ts'
 import { resolvePartitions } from '../arguments/topic-partitions.ts'
 import type { CommandContext } from '../context.ts'
 import type { CsvInput, CsvOptions } from '../csv/csv-input.ts'
 import { CommandError } from '../exit-codes.ts'
-import { type LineParser, type NumberedRecord, onlyText, parseHeaders, plainLines } from '../input/input-records.ts'
-import { checkEncoding, inputLines, wholeInput } from '../input/input-text.ts'
+import {
+  isBlank,
+  type LineParser,
+  type NumberedRecord,
+  onlyText,
+  parseHeaders,
+  plainLines,
+} from '../input/input-records.ts'
+import { checkEncoding, inputLines, textInput, wholeInput } from '../input/input-text.ts'
 import { untilAborted } from '../input/interruption.ts'
+import { jsonValues, onlyJson, SPLIT_ADVICE } from '../input/json-values.ts'
 import { LineRanges } from '../input/line-ranges.ts'
 import { LINE_BYTES_MAX } from '../input/lines.ts'
 import { type Rerun, SentLines } from '../input/sent-lines.ts'
 import { NO_RULES, rulesOf, type TopicRules } from '../input/topic-rules.ts'
 import { countOf, Progress } from '../output/output.ts'
-import type { EncodingOptions, RecordEncoder, RecordSchemas } from '../schemas/record-encoding.ts'
-import type { Part } from '../schemas/topic-schemas.ts'
+import type { EncodingOptions, RecordSchemas } from '../schemas/record-encoding.ts'
 
 export interface ProduceOptions extends EncodingOptions, CsvOptions {
   readonly file?: string
@@ -31,6 +38,7 @@ export interface ProduceOptions extends EncodingOptions, CsvOptions {
   readonly json?: boolean
   readonly encoding?: string
   readonly whole?: boolean
+  readonly splitJson?: boolean
   readonly repartition?: boolean
   readonly key?: string
   readonly keySeparator?: string
@@ -47,7 +55,6 @@ export interface ProduceOptions extends EncodingOptions, CsvOptions {
 
 /** How long an interrupted command waits for pending records to be acknowledged, in ms. */
 const LAST_WAIT_MS_MAX = 10_000
-const SPACE = 32
 /** A longer line may exceed the topic's max.message.bytes. */
 const USUAL_LINE_BYTES_MAX = 64 * 1024
 /** The maximum number of unacknowledged lines. It also bounds the lines whose outcome a failure leaves unknown. */
@@ -71,16 +78,15 @@ const CSV_OPTIONS = [
 ] as const
 
 /** Produces the input lines. On an input error or an interrupt, the records that were already read are still sent. */
-export async function produce(context: CommandContext, topic: string, given: ProduceOptions): Promise<void> {
+export async function produce(context: CommandContext, topic: string, options: ProduceOptions): Promise<void> {
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
-  checkOptions(given)
-  await checkEncoding(given.encoding)
-  const ignored = await ignoredLines(context, given)
-  if (given.dryRun === true) return await preview(context, topic, { ...given, ignored })
-  await using client = await context.openClient(given.bootstrap)
-  const options = await withTopicSchemas(context, client, { topic, options: given })
-  const schemas = await schemasOf(context, topic, options)
+  checkOptions(options)
+  await checkEncoding(options.encoding)
+  const ignored = await ignoredLines(context, options)
+  if (options.dryRun === true) return await preview(context, topic, { ...options, ignored })
+  await using client = await context.openClient(options.bootstrap)
+  const schemas = await schemasOf(context, client, { topic, options })
   // The null marker of a CSV file has no escape sequences, because databases write `\N`.
   const parse =
     options.csv === true ? null : (options.parse ?? (await parserOf(context, options, { leftOut, schemas })))
@@ -157,16 +163,15 @@ async function checkTopic(
 }
 
 /** A file can be checked without a broker, but then the topic's schemas are unknown. */
-async function preview(context: CommandContext, topic: string, given: ProduceOptions & CsvOptions): Promise<void> {
+async function preview(context: CommandContext, topic: string, options: ProduceOptions & CsvOptions): Promise<void> {
   const unreachable = (error: unknown): null => {
     if (!(error instanceof BrokersUnreachableError)) throw error
     context.streams.writeError("Warning: No broker is reachable, so the rows are checked without the topic's schema\n")
     return null
   }
   await using client =
-    unnamedParts(given).length === 0 ? null : await context.openClient(given.bootstrap).catch(unreachable)
-  const options = await withTopicSchemas(context, client, { topic, options: given })
-  await (await openCsv(context, options, await schemasOf(context, topic, options))).preview()
+    unnamedParts(options).length === 0 ? null : await context.openClient(options.bootstrap).catch(unreachable)
+  await (await openCsv(context, options, await schemasOf(context, client, { topic, options }))).preview()
 }
 
 /** The parts that get the topic's schema, if it has one. Kafka's script and `--encoding raw` store bytes as they are. */
@@ -179,27 +184,26 @@ function unnamedParts(options: ProduceOptions): Part[] {
   )
 }
 
-/** Returns the options with the schemas to use, after which `none` is not one of their values. */
-async function withTopicSchemas(
+/** Returns null if neither keys nor values have a schema. */
+async function schemasOf(
   context: CommandContext,
   client: Client | null,
-  { topic, options }: { topic: string; options: ProduceOptions },
-): Promise<ProduceOptions> {
-  const search = { topic, parts: unnamedParts(options), options }
-  const found =
-    client === null || search.parts.length === 0
-      ? []
-      : await (await import('../schemas/topic-schemas.ts')).registeredParts(context, client, search)
-  const schemaOf = (part: Part, name: string | undefined): string | undefined =>
-    found.includes(part) ? 'latest' : name === NO_SCHEMA ? undefined : name
-  const chosen = {
-    ...options,
-    found,
-    schema: schemaOf('value', options.schema),
-    keySchema: schemaOf('key', options.keySchema),
-  }
-  checkSchemaOptions(chosen)
-  return chosen
+  { topic, options: given }: { topic: string; options: ProduceOptions },
+): Promise<RecordSchemas | null> {
+  const named = (name: string | undefined): string | undefined => (name === NO_SCHEMA ? undefined : name)
+  const options = { ...given, schema: named(given.schema), keySchema: named(given.keySchema) }
+  const unnamed = client === null ? [] : unnamedParts(given)
+  const schemas =
+    unnamed.length === 0 && (options.schema ?? options.keySchema) === undefined
+      ? null
+      : await (await import('../schemas/record-encoding.ts')).recordSchemas(context, {
+          topic,
+          options,
+          unnamed,
+          client,
+        })
+  checkSchemaOptions(options, schemas)
+  return schemas
 }
 
 async function ignoredLines({ streams }: CommandContext, { ignoreLines }: ProduceOptions): Promise<LineRanges> {
@@ -239,7 +243,7 @@ function rerunOf(
 
 interface LineReading {
   readonly parse: LineParser
-  readonly encode: RecordEncoder | null
+  readonly encode: RecordSchemas['encode'] | null
   readonly ignored: LineRanges
   readonly rules: TopicRules
 }
@@ -287,7 +291,7 @@ class LineSender {
       for (const line of lines) {
         if (this.sent.hasFailed) return
         const number = this.nextLine!
-        const isSkipped = ignored.has(number) || (encode !== null && line.every((byte) => byte <= SPACE))
+        const isSkipped = ignored.has(number) || (encode !== null && isBlank(line))
         const parsed = isSkipped ? null : parse(line, number)
         if (parsed?.timestampMs !== undefined) rules.checkTimestamp(parsed.timestampMs, number)
         const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
@@ -406,7 +410,8 @@ async function parserOf(
   options: ProduceOptions,
   { leftOut, schemas }: { leftOut: LeftOutRecords; schemas: RecordSchemas | null },
 ): Promise<LineParser> {
-  const parse = options.json === true ? jsonParser(context, options, { leftOut, schemas }) : plainParser(options)
+  const own = options.json === true ? jsonParser(context, options, { leftOut, schemas }) : plainParser(options, schemas)
+  const parse = options.splitJson === true ? onlyJson(own) : own
   if ((options.keyField ?? options.timestampField) === undefined) return parse
   return await (await import('../input/record-fields.ts')).withFields(parse, {
     options,
@@ -414,8 +419,14 @@ async function parserOf(
   })
 }
 
-function plainParser(options: ProduceOptions): LineParser {
-  const { key = null, partition = null, header = [], whole = false, encoding } = options
+/** For an encoder, a string would have to be JSON. */
+function commonKey({ key }: ProduceOptions, schemas: RecordSchemas | null): string | Buffer | null {
+  return key === undefined ? null : schemas?.parts.has('key') === true ? Buffer.from(key) : key
+}
+
+function plainParser(options: ProduceOptions, schemas: RecordSchemas | null): LineParser {
+  const key = commonKey(options, schemas)
+  const { partition = null, header = [], whole = false, encoding } = options
   const bytesOf = (text: string | undefined): Buffer | null => (text === undefined ? null : parseEscapes(text))
   const marks = { keySeparator: bytesOf(options.keySeparator), nullMarker: bytesOf(options.nullMarker?.at(-1)) }
   const parse = plainLines({ ...marks, key, partition, headers: parseHeaders(header) })
@@ -427,47 +438,25 @@ function jsonParser(
   options: ProduceOptions,
   { leftOut, schemas }: { leftOut: LeftOutRecords; schemas: RecordSchemas | null },
 ): LineParser {
-  const { repartition = false, key = null, partition = null, header = [], found = [] } = options
+  const { repartition = false, partition = null, header = [] } = options
+  const key = commonKey(options, schemas)
   if ((options.keySeparator ?? options.nullMarker) !== undefined)
     streams.writeError('Warning: --key-separator and --null-marker have no effect with --json\n')
-  const isString = { key: false, value: false }
   const parse = jsonLines({
     headers: parseHeaders(header),
     partition,
     onLeftOut: leftOut.add,
-    isJson(part, parsed) {
-      isString[part] = typeof parsed === 'string'
-      return schemas?.parts.get(part)?.isFound === false || !(isString[part] || isBase64(parsed))
-    },
+    encoders: schemas?.parts,
     advice: 'to store each line as it is, omit --json',
+    splitAdvice: `. ${SPLIT_ADVICE}`,
   })
   return (line, number) => {
-    let record = parse(line, number)
+    const record = parse(line, number)
     if (record === null) return null
-    if (isLikelySeconds(record.timestampMs ?? 0)) checkMilliseconds(line, number)
-    // For the topic's schema, a string is a JSON value, unless it is a copy of encoded bytes.
-    for (const part of found) {
-      const text: unknown = record[part]
-      if (!isString[part] || typeof text !== 'string') continue
-      const bytes = Buffer.from(text)
-      record = { ...record, [part]: schemas!.isEncoded(bytes, { part, record }) ? bytes : JSON.stringify(text) }
-    }
     if (key === null && !repartition) return record
     const { partition: _, ...unplaced } = record
     return { ...(repartition ? unplaced : record), key: record.key ?? key }
   }
-}
-
-/** For a line whose timestamp is early in 1970. A line with an offset is a copy of a record that has that timestamp. */
-function checkMilliseconds(line: Buffer, number: number): void {
-  const fields = new Map(
-    Object.entries(JSON.parse(line.toString())).map(([name, value]) => [name.toLowerCase(), value]),
-  )
-  if (typeof fields.get('timestamp') !== 'number' || fields.has('offset')) return
-  throw new InputError(
-    number,
-    'the timestamp looks like seconds, and as milliseconds it is in 1970. Write it in milliseconds, or as an ISO 8601 time',
-  )
 }
 
 function reject(options: ProduceOptions, names: readonly (keyof ProduceOptions)[], problem: string): void {
@@ -484,13 +473,15 @@ function checkOptions(options: ProduceOptions): void {
   if (options.timeZone === undefined) reject(options, ['repeatedHour'], 'needs --time-zone')
   if (options.json !== true || options.partition !== undefined)
     reject(options, ['repartition'], 'needs --json, and cannot be used with --partition')
+  if (options.encoding === 'raw') reject(options, ['splitJson'], 'reads text, so its encoding cannot be raw')
   if (options.csv !== true) reject(options, CSV_OPTIONS, 'needs --csv')
   else if (options.encoding === 'raw') throw new UsageError('--csv reads text, so its encoding cannot be raw')
 }
 
 /** Like `checkOptions`, once the schemas are known. */
-function checkSchemaOptions(options: ProduceOptions): void {
-  const { csv = false, schema, keySchema, keyField, numberFields, timeFields, timestampField } = options
+function checkSchemaOptions(options: ProduceOptions, schemas: RecordSchemas | null): void {
+  const { csv = false, keyField, numberFields, timeFields, timestampField } = options
+  const [schema, keySchema] = [schemas?.parts.get('value'), schemas?.parts.get('key')]
   const hasSchema = (schema ?? keySchema) !== undefined
   if (!hasSchema) reject(options, ['bytes', 'protobufJson'], 'needs --schema')
   if (schema === undefined) reject(options, ['message'], 'needs --schema')
@@ -502,11 +493,10 @@ function checkSchemaOptions(options: ProduceOptions): void {
       reject(options, ['dateFormat'], 'needs --csv or --timestamp-field')
     return
   }
-  const whose = options.found?.includes('value')
-    ? "the topic's schema, which gives the types. To ignore it, add --schema none"
-    : '--schema, which gives the types'
+  const whose = `${schema?.isFound ? "the topic's schema" : '--schema'}, which gives the types. Omit it`
   if (schema !== undefined) reject(options, ['numberFields', 'timeFields'], `cannot be used with ${whose}`)
-  if ((keyField ?? options.key) === undefined) reject(options, ['keySchema'], 'needs --key-field')
+  if (keySchema !== undefined && (keyField ?? options.key) === undefined)
+    reject(options, ['keySchema'], 'needs --key-field')
   if (!hasSchema && numberFields === undefined) reject(options, ['decimal'], 'needs --schema or --number-fields')
   if (!hasSchema && (timeFields ?? timestampField) === undefined)
     reject(options, ['dateFormat', 'timeZone'], 'needs --schema or --time-fields')
@@ -519,6 +509,7 @@ function linesOf(
 ): AsyncIterable<Buffer[]> {
   const { file = '-', json = false, whole = false } = options
   const chunks = file === '-' ? streams.input() : streams.file(file)
+  if (options.splitJson === true) return jsonValues(textInput(chunks, options.encoding))
   if (!whole) return inputLines(chunks, options.encoding)
   // For the topic's schema, the whole input may be an encoded value.
   const isText = json || schemas?.parts.values().some(({ isFound }) => !isFound) === true
@@ -527,16 +518,6 @@ function linesOf(
 
 async function openCsv(context: CommandContext, options: CsvOptions, schemas: RecordSchemas | null): Promise<CsvInput> {
   return await (await import('../csv/csv-input.ts')).CsvInput.open(context, options, schemas)
-}
-
-/** Returns null if neither keys nor values have a schema. */
-async function schemasOf(
-  context: CommandContext,
-  topic: string,
-  options: ProduceOptions,
-): Promise<RecordSchemas | null> {
-  if ((options.schema ?? options.keySchema) === undefined) return null
-  return await (await import('../schemas/record-encoding.ts')).recordSchemas(context, topic, options)
 }
 
 function producerOptions(options: ProduceOptions): ProducerOptions {

@@ -115,7 +115,7 @@ test('bytes are decoded in the forms that databases export, and other text is le
     [{ kind: 'text' }, '\\x01ff', '"\\\\x01ff"'],
   ])
   assertCases([[bytes, '\\x01ff', '"0x016666"']], { bytes: 'escaped' })
-  assertCases([[bytes, '\\x01ff', '"\\\\x01ff"']], { bytes: 'raw' })
+  assertCases([[bytes, '\\x01ff', '"0x5c7830316666"']], { bytes: 'raw' })
   assertCases(
     [
       [bytes, '01FF', '"0x01ff"'],
@@ -162,14 +162,14 @@ test("a BLOB of MySQL's export is rejected if --encoding has converted it", () =
   assertCases(
     [
       [bytes, 'é', /--encoding would change/],
-      [bytes, 'e', '"e"'],
+      [bytes, 'e', '"0x65"'],
       [{ kind: 'text' }, 'é', '"é"'],
     ],
     options,
   )
   for (const encoding of ['UTF-8', 'utf8', 'unicode-1-1-utf-8', undefined])
-    assertCases([[bytes, 'é', '"é"']], { ...options, encoding })
-  assertCases([[bytes, 'é', '"é"']], { bytes: 'raw', encoding: 'latin1' })
+    assertCases([[bytes, 'é', '"0xc3a9"']], { ...options, encoding })
+  assertCases([[bytes, 'é', '"0xc3a9"']], { bytes: 'raw', encoding: 'latin1' })
 })
 
 /** Returns the kinds of warnings that a text cell gets. */

@@ -8,6 +8,7 @@ import { crc32 } from 'node:zlib'
 import { errorMessageOf, printable } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'
 import type { ProducerRecord } from '@ottla/client/producer'
+import { readJson } from '@ottla/insight/json-text'
 import { InputError } from '@ottla/insight/record-json'
 import { fieldTypesOf } from '@ottla/schemas/field-types'
 import { UsageError } from '../arguments/arguments.ts'
@@ -35,6 +36,8 @@ export interface CsvOptions extends RowOptions, ColumnOptions, CellOptions {
   readonly partition?: number
   readonly quiet?: boolean
   readonly protobufJson?: boolean
+  readonly message?: string
+  readonly keyMessage?: string
 }
 
 /** The rows of data in a part of the input. */
@@ -44,8 +47,8 @@ interface Block {
   readonly dialect: Dialect
 }
 
-/** Returns a promise only while it fetches a schema. */
-type ReadPart = (row: Row) => string | Buffer | null | Promise<Buffer>
+type Headers = NonNullable<ProducerRecord['headers']>
+type ReadPart = (row: Row) => string | Buffer | null
 
 interface Checked {
   readonly count: number
@@ -75,8 +78,8 @@ export class CsvInput {
 
   static async open(context: CommandContext, options: CsvOptions, schemas: RecordSchemas | null): Promise<CsvInput> {
     const types: Record<string, RowValuesOptions['types']['key']> = {}
-    for (const [part, { schema, message }] of schemas?.parts ?? [])
-      types[part] = await fieldTypesOf(await schema(), message)
+    for (const [part, { schema }] of schemas?.parts ?? [])
+      types[part] = await fieldTypesOf(schema, (part === 'key' ? options.keyMessage : options.message) ?? null)
     return new CsvInput(context, { options, schemas, types })
   }
 
@@ -206,17 +209,16 @@ export class CsvInput {
   /** Yields the records of a block only if all its rows are valid. Adds the first ones to `preview`. */
   async *#read(rules: TopicRules, preview?: string[]): AsyncGenerator<NumberedRecord[]> {
     const { partition } = this.#options
-    const headers = this.#headers
+    const encoders = [...(this.#schemas?.parts.values() ?? [])]
+    const headers = encoders.reduce<Headers>((all, encoder) => encoder.ownHeaders(all), this.#headers)
     let parts: { values: RowValues; key: ReadPart; value: ReadPart } | undefined
     for await (const { rows, header, dialect } of this.#blocks(this.#warn)) {
       parts ??= this.#partsOf(header, dialect)
       const records: NumberedRecord[] = []
       try {
         for (const row of rows) {
-          let key = parts.key(row)
-          if (key instanceof Promise) key = await key
-          let value = parts.value(row)
-          if (value instanceof Promise) value = await value
+          const key = parts.key(row)
+          const value = parts.value(row)
           const timestampMs = parts.values.timestampOf(row, this.#timestampOf)
           const placed = partition === undefined ? { key, value, headers } : { key, value, headers, partition }
           const record = timestampMs === undefined ? placed : { ...placed, timestampMs }
@@ -306,29 +308,28 @@ export class CsvInput {
       const read = values.textReader(part)
       return (row) => read(row) ?? common
     }
-    const read = values.valueReader(part, schema)
-    const { parse, convert = (value) => value, encode, isFound } = schema
-    // The encoder removes a header with a schema id, which would contradict the new one.
-    const place = { topic: this.#schemas!.topic, part, headers: this.#headers }
+    const read = values.valueReader(part, schema.json)
     return (row) => {
       const value = read(row) ?? null
-      if (value === null && common === null) return null
-      const { line } = row
       try {
-        const bytes = encode(value ?? convert(parse(common!)), place)
-        return bytes instanceof Promise
-          ? bytes.catch((error) => throwEncodingError(error, { part, line, isFound }))
-          : bytes
+        return value !== null
+          ? schema.encodeValue(value)
+          : common === null
+            ? null
+            : schema.encodeInput(Buffer.from(common))
       } catch (error) {
-        return throwEncodingError(error, { part, line, isFound })
+        return throwEncodingError(error, row.line)
       }
     }
   }
 
   #previewOf(row: Row, values: RowValues, timestampMs: number | undefined): string {
     const time = timestampMs === undefined ? '' : `,"timestamp":"${formatIsoTime(timestampMs)}"`
-    const key = values.textReader('key')(row) ?? this.#options.key ?? null
-    const keyJson = this.#types.key === undefined ? JSON.stringify(key) : key
+    const own = values.textReader('key')(row)
+    const key = own ?? this.#options.key ?? null
+    // For a schema, the text of --key is JSON, or else a string without its quotes.
+    const isJson = this.#types.key !== undefined && (own !== null || readJson(key ?? '') !== null)
+    const keyJson = isJson ? key : JSON.stringify(key)
     return `{${key === null ? '' : `"key":${keyJson},`}"value":${values.textReader('value')(row)}${time}}`
   }
 

@@ -1,5 +1,5 @@
 /** Writes the values of cells as JSON, for records without a schema and for the preview. Numbers keep their digits. */
-import { bytesJson } from '@ottla/schemas/display'
+import { hexJson } from '@ottla/schemas/display'
 
 /** Testing for these characters is much faster than `JSON.stringify`. */
 const NEEDS_ESCAPE = /[^ !#-[\]-\uffff]/
@@ -24,7 +24,7 @@ export function jsonText(value: unknown): string {
   if (typeof value === 'string') return NEEDS_ESCAPE.test(value) ? JSON.stringify(value) : `"${value}"`
   if (value instanceof Verbatim) return value.json
   if (typeof value !== 'object' || value === null) return String(value)
-  if (Buffer.isBuffer(value)) return bytesJson(value)
+  if (Buffer.isBuffer(value)) return hexJson(value)
   if (Array.isArray(value)) return `[${value.map(jsonText).join(',')}]`
   return `{${Object.entries(value).map(([name, member]) => `${jsonText(name)}:${jsonText(member)}`)}}`
 }

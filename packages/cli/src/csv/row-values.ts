@@ -1,10 +1,10 @@
 /** Assigns the columns of a CSV file to the fields of the key and the value, and builds both from a row. */
 import { nearest } from '@ottla/base'
+import type { PartEncoder } from '@ottla/insight/records'
 import type { FieldType, NamedField, RecordFields } from '@ottla/schemas/field-types'
 import { TextError } from '@ottla/schemas/text'
 import { UsageError } from '../arguments/arguments.ts'
 import { CommandError } from '../exit-codes.ts'
-import type { PartSchema } from '../schemas/record-encoding.ts'
 import { type CellReader, type Column, cellError } from './cells.ts'
 import { type Header, looseName, shown, type Warn } from './header.ts'
 import { jsonText, verbatim } from './json-text.ts'
@@ -96,7 +96,7 @@ export class RowValues {
   }
 
   /** Returns a function that gives a row's part as the value that its encoder takes, or null. */
-  valueReader(part: 'key' | 'value', { parse, convert }: PartSchema): (row: Row) => unknown {
+  valueReader(part: 'key' | 'value', { parse, convert }: PartEncoder['json']): (row: Row) => unknown {
     const source = part === 'key' ? this.#key : this.#value
     const { cells } = this.#options
     if (source === null) return () => null

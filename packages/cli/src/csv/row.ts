@@ -36,7 +36,7 @@ export interface Split {
   readonly rest: Buffer
   readonly line: number
   /** What is wrong with that row, if it is invalid. */
-  readonly fault: 'quote' | 'escape' | null
+  readonly fault: 'quote' | 'escape' | 'after-end' | null
 }
 
 /** In a file with one column, `""` is the only way to write an empty value, so it is not blank. */

@@ -71,3 +71,14 @@ test('a row is blank if all its cells are, unless it is a single cell in quotes'
   for (const [cells, quoted, expected] of cases)
     assert.equal(isBlank({ cells, quoted, line: 1, nextLine: 2 }), expected, JSON.stringify([cells, quoted]))
 })
+
+test("PostgreSQL's end marker is no row, and nothing may follow it", async () => {
+  for (const file of ['a\n\\\\.\n\\.', 'a\n\\\\.\n\\.\n\n', 'a\r\n\\\\.\r\n\\.\r\n'])
+    assert.deepEqual(await cellsOf(file, ESCAPES), [['a'], ['\\.']])
+  assert.deepEqual(await cellsOf('a\tb\n\\.\t1\n\\.\n', ESCAPES), [
+    ['a', 'b'],
+    ['.', '1'],
+  ])
+  assert.deepEqual(await cellsOf('a\n\\.\n'), [['a'], ['\\.']])
+  await assert.rejects(cellsOf('a\n\\.\nb\n', ESCAPES), /Line 2: text follows PostgreSQL's end marker/)
+})

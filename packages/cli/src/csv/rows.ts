@@ -68,6 +68,8 @@ function checkRest({ rest, line, fault }: Split, isEnd: boolean): void {
       line,
       'a backslash begins no known escape. If only quotes are escaped, replace --backslash-escapes with --quotes backslash',
     )
+  if (fault === 'after-end')
+    throw new InputError(line, "text follows PostgreSQL's end marker \\. Load only the lines before it")
   if (fault === 'quote')
     throw new InputError(line, `a cell is not closed, or has text after its closing quote. ${QUOTE_ADVICE}`)
   if (rest.length > (isEnd ? 0 : ROW_BYTES_MAX)) {

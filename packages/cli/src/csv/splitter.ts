@@ -18,7 +18,7 @@ const CONTROLS = new Map(Object.entries({ 0: '\0', b: '\b', f: '\f', n: '\n', r:
 /** Captures the letter or digit of an escape that no database writes. */
 const UNKNOWN_ESCAPE = /\\(?:[0bfnrtvZ]|([a-zA-Z\d])|.)/gs
 
-type Stop = NonNullable<Split['fault']> | 'incomplete'
+type Stop = NonNullable<Split['fault']> | 'incomplete' | 'done'
 
 /** Splits up to the first row that is invalid or incomplete. Without `isEnd`, more text may follow. */
 export function splitRows(bytes: Buffer, place: { dialect: Dialect; line: number; isEnd: boolean }): Split {
@@ -53,14 +53,22 @@ class Splitter {
     const rows: Row[] = []
     for (;;) {
       const start = this.#at
-      const row = start < this.#text.length ? this.#row() : 'incomplete'
+      const row = start < this.#text.length ? (this.#endMarker() ?? this.#row()) : 'incomplete'
       if (typeof row === 'string') {
-        const rest = Buffer.from(this.#text.slice(start), this.#encoding)
-        return { rows, rest, line: this.#line, fault: row === 'incomplete' ? null : row }
+        const rest = Buffer.from(row === 'done' ? '' : this.#text.slice(start), this.#encoding)
+        return { rows, rest, line: this.#line, fault: row === 'incomplete' || row === 'done' ? null : row }
       }
       if (row.cells.length > 1 || row.quoted !== undefined || /[^\r\n]/.test(row.cells[0]!)) rows.push(row)
       this.#line = row.nextLine
     }
+  }
+
+  /** PostgreSQL's text format may end with the line `\.`, which is no row. */
+  #endMarker(): Stop | null {
+    if (!this.#hasEscapes || !this.#text.startsWith('\\.', this.#at)) return null
+    const after = this.#text.slice(this.#at + 2)
+    if (after.trim() === '') return this.#isEnd ? 'done' : 'incomplete'
+    return /^\r?\n/.test(after) ? 'after-end' : null
   }
 
   #row(): Row | Stop {

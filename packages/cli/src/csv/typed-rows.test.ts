@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '@ottla/base/time'
-import { SchemaRegistryError } from '@ottla/client/errors'
+import { PartEncoder } from '@ottla/insight/records'
 import { NO_RULES, type TopicRules } from '../input/topic-rules.ts'
 import { fakeStreams } from '../testing/cli-fixture.ts'
 import { CsvInput, type CsvOptions } from './csv-input.ts'
@@ -20,8 +20,6 @@ const record = (fields: Record<string, unknown>) => ({
   fields: Object.entries(fields).map(([name, type]) => ({ name, type, ...(Array.isArray(type) && { default: null }) })),
 })
 const ORDER = record({ id: 'int', note: ['null', 'string'] })
-const encode = (value: unknown, { topic, part }: { topic: string; part: string }) =>
-  Buffer.from(`${topic}-${part} ${JSON.stringify(value)}`)
 
 /** Each reading of the file gets the next of `versions`, whose `|` ends a chunk. */
 async function open(versions: string | readonly string[], { schemas = {}, encoder, rules, ...options }: Given = {}) {
@@ -40,13 +38,19 @@ async function open(versions: string | readonly string[], { schemas = {}, encode
     output.err += text
   }
   const streams = fakeStreams({ input: chunks, file: chunks, write, writeError })
-  const parts = Object.entries(schemas).map(([part, type]) => {
-    const format = Object(type).type === 'object' ? 'JSON' : 'AVRO'
-    const schema = async () => ({ type: format, text: JSON.stringify(type), references: [] })
-    return [part, { schema, message: null, parse: JSON.parse, encode, isFound: false, ...encoder }] as const
+  const parts = await Array.fromAsync(Object.entries(schemas), async ([part, type]) => {
+    const response = {
+      id: 1,
+      schemaType: Object(type).type === 'object' ? 'JSON' : 'AVRO',
+      schema: JSON.stringify(type),
+    }
+    const real = await PartEncoder.of(response, { topic: 't', part, optionNames: {} } as never)
+    const encode = (value: unknown) => Buffer.from(`t-${part} ${JSON.stringify(value)}`)
+    Object.assign(real.json, { parse: JSON.parse, encode }, encoder)
+    return [part, real] as const
   })
   const context = { streams, clock: systemClock, signal: new AbortController().signal }
-  const given = parts.length === 0 ? null : { topic: 't', parts: new Map(parts) }
+  const given = parts.length === 0 ? null : { parts: new Map(parts) }
   const input = await CsvInput.open(context as never, { file: '/f', ...options }, given as never)
   const records = async () => (await Array.fromAsync(await input.records({ ...NO_RULES, ...rules }))).flat()
   const texts = async () => (await records()).map(({ record }) => `${record.key} ${record.value}`)
@@ -55,14 +59,12 @@ async function open(versions: string | readonly string[], { schemas = {}, encode
 
 const load = async (...args: Parameters<typeof open>) => await (await open(...args)).texts()
 
-test('columns go to the fields of the key and the value, also if the encoder has to wait for its schema', async () => {
+test('columns go to the fields of the key and the value', async () => {
   const schemas = { key: record({ shop: 'string', id: 'int' }), value: ORDER }
-  const waiting = { encode: async (...args: Parameters<typeof encode>) => encode(...args) }
-  for (const encoder of [{}, waiting])
-    assert.deepEqual(await load('Shop,ID,note\na,1,x\nb,2,', { schemas, encoder, keyField: ['Shop,ID'] }), [
-      't-key {"shop":"a","id":1} t-value {"id":1,"note":"x"}',
-      't-key {"shop":"b","id":2} t-value {"id":2,"note":null}',
-    ])
+  assert.deepEqual(await load('Shop,ID,note\na,1,x\nb,2,', { schemas, keyField: ['Shop,ID'] }), [
+    't-key {"shop":"a","id":1} t-value {"id":1,"note":"x"}',
+    't-key {"shop":"b","id":2} t-value {"id":2,"note":null}',
+  ])
 })
 
 test('a schema that is no record takes one column, beside those of the key and the time', async () => {
@@ -133,15 +135,13 @@ test('a column without a field is an error that names the likely one', async () 
 })
 
 test('an error of the encoder names its part and its row, which a second run can skip', async () => {
-  const failing = (value: { id: number }) => (value.id === 2 ? assert.fail('Planted') : Buffer.from('x'))
-  for (const encode of [failing, async (value: { id: number }) => failing(value)]) {
-    const { input, texts } = await open('id,note\n1,a\n2,"b\nc"\n3,d', {
-      schemas: { value: ORDER },
-      encoder: { encode },
-    })
-    await assert.rejects(texts(), /Line 3: the value does not match its schema: Planted\nNo record was sent$/)
-    assert.deepEqual(input.invalid, [3, 4])
-  }
+  const encode = (value: { id: number }) => (value.id === 2 ? assert.fail('Planted') : Buffer.from('x'))
+  const { input, texts } = await open('id,note\n1,a\n2,"b\nc"\n3,d', {
+    schemas: { value: ORDER },
+    encoder: { encode },
+  })
+  await assert.rejects(texts(), /Line 3: the value does not match its schema: Planted\nNo record was sent$/)
+  assert.deepEqual(input.invalid, [3, 4])
 })
 
 test('a compacted topic needs a key in each row', async () => {
@@ -213,6 +213,8 @@ test('a preview has the first ten records, with typed keys as JSON', async () =>
   assert.deepEqual(await previewOf({ ...given, schemas: { key: 'int', value: ORDER } }), [`{"key":0,${value}`, 10, ''])
   const keyText = await previewOf({ keyField: ['note'], schemas: { key: 'string', value: ORDER } })
   assert.equal(keyText[0], `{"key":"x",${value}`)
+  for (const key of ['x', '"x"'])
+    assert.equal((await previewOf({ key, schemas: { key: 'string', value: ORDER } }))[0], keyText[0])
 })
 
 test('--protobuf-json has bytes in base64, and a database writes a decimal point', async () => {
@@ -241,9 +243,9 @@ test('a blank row of another width is no record, even if quotes decide', async (
 })
 
 test('a failure that is no fault of a row blames none, and keeps its kind', async () => {
-  const encoder = { encode: () => Promise.reject(new SchemaRegistryError('Down', 'failing')) }
-  const { input, texts } = await open('id,note\n1,a', { schemas: { value: ORDER }, encoder })
-  await assert.rejects(texts(), { name: 'UnavailableError' })
+  const checkTimestamp = () => assert.fail(new RangeError('Planted'))
+  const { input, texts } = await open('at\n2024-01-01T00:00:00Z', { timestampField: 'at', rules: { checkTimestamp } })
+  await assert.rejects(texts(), RangeError)
   assert.equal(input.invalid, null)
   await assert.rejects(load('a,b\n1,2', { fields: ['a,a'] }), { name: 'UsageError' })
 })

@@ -69,8 +69,8 @@ test('the error for an invalid JSON line contains the line number and the reason
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: failOnSkip })
   const wrong = [
     '[]',
-    '{"value":1}',
-    '{"value":{"a":1}}',
+    '{"value":"a","headers":{"a":1}}',
+    '{"value":"a","timestamp":1777636800}',
     '{"value":"v","partition":-1}',
     '{"value":"v","timestamp":"soon"}',
     '{"value":"v","headers":3}',

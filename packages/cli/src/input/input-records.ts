@@ -4,9 +4,11 @@ import type { ProducerRecord } from '@ottla/client/producer'
 import { InputError } from '@ottla/insight/record-json'
 import { parsePair, UsageError } from '../arguments/arguments.ts'
 
+const WHITESPACE = [9, 10, 13, 32]
+
 export interface LineOptions {
   /** The key of a line that has none. */
-  readonly key?: string | null
+  readonly key?: string | Buffer | null
   /**
    * The separator between key and value. A line without the separator has no key. If this is null, no line has a key.
    */
@@ -28,6 +30,11 @@ export interface NumberedRecord {
   readonly nextLine: number
   /** The approximate size of its key and value. */
   readonly bytes: number
+}
+
+/** Other control characters are not blank, because a short encoded value has nothing else. */
+export function isBlank(line: Buffer): boolean {
+  return line.every((byte) => WHITESPACE.includes(byte))
 }
 
 export function parseHeaders(texts: readonly string[]): { key: string; value: string }[] {

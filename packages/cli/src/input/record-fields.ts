@@ -3,15 +3,17 @@ import { isUtf8 } from 'node:buffer'
 import { errorMessageOf, isObject } from '@ottla/base'
 import { parseIsoTime } from '@ottla/base/time'
 import { InputError } from '@ottla/insight/record-json'
+import type { PartEncoder } from '@ottla/insight/records'
 import { fieldTypesOf } from '@ottla/schemas/field-types'
 import { TextError, type TextOptions, TimeReader } from '@ottla/schemas/text'
 import { UsageError } from '../arguments/arguments.ts'
-import type { PartSchema } from '../schemas/record-encoding.ts'
-import type { LineParser } from './input-records.ts'
+import { isBlank, type LineParser } from './input-records.ts'
+import { SPLIT_ADVICE } from './json-values.ts'
 
 export interface FieldOptions extends TextOptions {
   readonly keyField?: readonly string[] | undefined
   readonly timestampField?: string | undefined
+  readonly keyMessage?: string | undefined
 }
 
 const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown }
@@ -34,12 +36,12 @@ export function timestampReader(options: TextOptions): (text: string) => number 
 /** Extends a parser of lines whose values are JSON objects. It skips blank lines, and leaves tombstones as they are. */
 export async function withFields(
   parse: LineParser,
-  { options, keySchema }: { readonly options: FieldOptions; readonly keySchema: PartSchema | undefined },
+  { options, keySchema }: { readonly options: FieldOptions; readonly keySchema: PartEncoder | undefined },
 ): Promise<LineParser> {
   const { timestampField } = options
   const names = options.keyField?.flatMap((list) => list.split(',')) ?? []
   const isRecord =
-    keySchema !== undefined && 'fields' in (await fieldTypesOf(await keySchema.schema(), keySchema.message))
+    keySchema !== undefined && 'fields' in (await fieldTypesOf(keySchema.schema, options.keyMessage ?? null))
   if (names.length > 1 && !isRecord)
     throw new UsageError('A key of several fields needs a --key-schema with those fields')
   const timestampOf = timestampReader(options)
@@ -51,7 +53,7 @@ export async function withFields(
     return keySchema === undefined ? textOf(first) : JSON.stringify(first)
   }
   return (line, number) => {
-    const record = line.every((byte) => byte <= 32) ? null : parse(line, number)
+    const record = isBlank(line) ? null : parse(line, number)
     if (record?.value == null) return record
     const field = fieldReader(record.value, number)
     const key = names.length === 0 ? null : keyOf(names.map(field))
@@ -76,11 +78,11 @@ function fieldReader(json: string | Uint8Array, line: number): (name: string) =>
       typeof value === 'number' ? rawJSON(source) : value,
     )
   } catch {
-    throw new InputError(line, 'the value is not JSON, so it has no fields. For a CSV file, add --csv')
+    throw new InputError(line, `the value is not JSON, so it has no fields. For a CSV file, add --csv. ${SPLIT_ADVICE}`)
   }
   return (name) => {
     if (isObject(fields) && Object.hasOwn(fields, name)) return fields[name]
-    throw new InputError(line, `the value has no field "${name}"`)
+    throw new InputError(line, `the value has no field "${name}"${Array.isArray(fields) ? `. ${SPLIT_ADVICE}` : ''}`)
   }
 }
 

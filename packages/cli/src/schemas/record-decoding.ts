@@ -5,8 +5,7 @@
 import { printable } from '@ottla/base'
 import { fetchSchema, ifFound, schemaOf } from '@ottla/client/registry'
 import { decoderOf, envelopeDecoder, type SchemaDecoder } from '@ottla/insight/records'
-import { FormatError, splitSchemaId } from '@ottla/schemas'
-import { unambiguousText } from '@ottla/schemas/text'
+import { FormatError, schemaHeader, splitSchemaId } from '@ottla/schemas'
 import type { CommandContext } from '../context.ts'
 import type { PrintableRecord } from '../output/format.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from './registry-access.ts'
@@ -14,6 +13,7 @@ import { throwWithExitCode } from './subjects.ts'
 
 const SCHEMAS_MAX = 10_000
 const WARNINGS_MAX = 10
+const QUOTE = 0x22
 
 export class RecordDecoder {
   readonly #registry: RegistryAccess
@@ -39,7 +39,11 @@ export class RecordDecoder {
   async decode(record: PrintableRecord): Promise<PrintableRecord> {
     const [key, value] = [await this.#json(record, 'key'), await this.#json(record, 'value')]
     const isJson = { key: key !== null, value: value !== null }
-    const { topic, partition, offset, timestampMs, headers, transaction } = record
+    const { topic, partition, offset, timestampMs, transaction } = record
+    // Beside the header with its schema id, `ottla produce` would take a decoded string for the encoded bytes.
+    const isStale = (name: string): boolean =>
+      (name === schemaHeader('key') && key?.[0] === QUOTE) || (name === schemaHeader('value') && value?.[0] === QUOTE)
+    const headers = record.headers.filter((header) => !isStale(header.key))
     const parts = { key: key ?? record.key, value: value ?? record.value, stored: record }
     return { topic, partition, offset, timestampMs, headers, ...parts, isJson, ...(transaction && { transaction }) }
   }
@@ -55,7 +59,7 @@ export class RecordDecoder {
     if (typeof decoder === 'string') return this.#undecoded(record, part, decoder)
     const { head, body } = framed
     try {
-      const json = decoder.read(body.take(body.left), head === body ? undefined : head.take(head.left))
+      const json = decoder.read(body.take(body.left), head === body ? undefined : head.take(head.left), 'all')
       return oneLine(json)
     } catch (error) {
       return this.#undecoded(record, part, `it does not match the schema ${framed.schema}: ${(error as Error).message}`)
@@ -65,7 +69,7 @@ export class RecordDecoder {
   async #load(path: string, subject: string): Promise<SchemaDecoder | string> {
     const registry = this.#registry
     const stored = await ifFound(fetchSchema(registry, path, subject)).catch(throwWithExitCode)
-    const found = stored && (await decoderOf(await schemaOf(registry, stored).catch(throwWithExitCode), bytesJson))
+    const found = stored && (await decoderOf(await schemaOf(registry, stored).catch(throwWithExitCode)))
     const decoder = found === null ? `the registry has no schema ${path}` : 'read' in found ? found : found.reason
     if (this.#decoders.size >= SCHEMAS_MAX) this.#decoders.clear()
     this.#decoders.set(keyOf(path, subject), decoder)
@@ -79,11 +83,6 @@ export class RecordDecoder {
     if (this.#warnings === WARNINGS_MAX) this.#warn('Further decoding failures will not be reported.\n')
     return null
   }
-}
-
-/** `ottla produce` must read the same bytes back. */
-function bytesJson(bytes: Buffer): string {
-  return JSON.stringify(unambiguousText(bytes))
 }
 
 /** In valid JSON, line breaks can only be whitespace. */

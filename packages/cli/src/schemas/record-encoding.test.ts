@@ -19,7 +19,7 @@ async function encoderOf(t: TestContext, registered: object, options: Partial<En
   t.mock.method(RegistryConnection.prototype, 'requestObject', async () => ({ id: 7, ...registered }))
   const context = { clock: systemClock, signal: new AbortController().signal } as CommandContext
   const given = { bootstrap: '127.0.0.1:0', registry: 'http://127.0.0.1:0', schema: 'latest', ...options }
-  const { encode } = await recordSchemas(context, 't', given)
+  const { encode } = (await recordSchemas(context, { topic: 't', options: given, unnamed: [], client: null }))!
   return async (value: string) => ((await encode({ value }, 3)).value as Buffer).toString('hex', 5)
 }
 
@@ -31,8 +31,7 @@ test('a value that cannot be encoded is an error of its line, which distinguishe
 })
 
 test("a registry's failure is not blamed on the line, and keeps its exit code", () => {
-  const place = { part: 'value', line: 3, isFound: false } as const
-  assert.throws(() => throwEncodingError(new SchemaRegistryError('down', 'failing'), place), {
+  assert.throws(() => throwEncodingError(new SchemaRegistryError('down', 'failing'), 3), {
     name: 'UnavailableError',
   })
 })

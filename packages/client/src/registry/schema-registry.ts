@@ -6,7 +6,7 @@
 import { systemRandom } from '@ottla/base'
 import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import type { Input, Longs, SchemaType } from '@ottla/schemas'
+import type { Longs, SchemaType } from '@ottla/schemas'
 import type { AsyncFormat } from '../formats.ts'
 import { withNumbers } from '../nested-options.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
@@ -57,8 +57,6 @@ export interface AvroOptions extends RegistryFormatOptions {
    * either, a value that is valid in both forms is an error.
    */
   readonly decimalPrefix?: boolean
-  /** Whether values are parsed from the JSON that `ottla consume --decode` prints. @internal */
-  readonly input?: Input
 }
 
 export interface ProtobufOptions extends AvroOptions {
@@ -98,7 +96,6 @@ const JSON_NAMES = {
   longs: true,
   bigints: true,
   connectTypes: true,
-  input: false,
 }
 const AVRO_NAMES: Record<keyof AvroOptions, boolean> = { ...JSON_NAMES, decimalPrefix: true }
 const PROTOBUF_NAMES: Record<keyof ProtobufOptions, boolean> = { ...AVRO_NAMES, message: true, fieldNames: true }
@@ -185,8 +182,8 @@ export class SchemaRegistry {
 
   #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> {
     checkNames(`SchemaRegistry.${type.toLowerCase()}`, options, FORMAT_NAMES[type])
-    const { longs = 'number', message = null, bigints, connectTypes, decimalPrefix, fieldNames, input } = options
-    const codec = { longs, message, bigints, connectTypes, decimalPrefix, fieldNames, input }
+    const { longs = 'number', message = null, bigints, connectTypes, decimalPrefix, fieldNames } = options
+    const codec = { longs, message, bigints, connectTypes, decimalPrefix, fieldNames }
     const text = typeof schema === 'object' ? JSON.stringify(schema) : schema
     const format = new RegistryFormat({ registry: this.#registry, type, schema: text, codec, options })
     return format as AsyncFormat<unknown> as AsyncFormat<T>

@@ -87,3 +87,19 @@ test('another form has the same bytes, even by way of null, and bytes that are n
   assert.equal(changed({ form: 'hex', text: 'ff' }, 'text'), undefined)
   assert.equal(changed({ form: 'hex', text: 'hello' }, 'text'), 'hello')
 })
+
+test('the JSON to edit has what the displayed text omits, and the bytes stay until it is edited', () => {
+  const exact = '{"d":{"value":20.00,"precision":9}}'
+  const original = {
+    as: 'protobuf',
+    text: '{"d":20.00}',
+    bytes: 1,
+    cut: false,
+    schemaId: 7,
+    original: 'AA==',
+    exact,
+  } as const
+  const source = { original, own: ownSchema(original, 't-value'), topicSubject: null }
+  const { text, isEncoded } = partOf(initialDraft(original, null), source, '')
+  assert.deepEqual([text, isEncoded], [exact, false])
+})

@@ -76,16 +76,16 @@ export function partOf(draft: PartDraft, source: PartSource, sample: string): Pa
   const untouched =
     original === undefined || original.as === 'null' ? (form === 'schema' ? sample : '') : textIn(form, original)
   const text = draft.text ?? untouched
-  // Encoding the same JSON again could choose another branch of a union, or move the schema id out of its header.
+  // Encoding the same JSON again could change the order of a map, or move the schema id out of its header.
   if (form === 'schema' && isOwn(schema) && text === untouched)
     return { form, text, schema, bytes: bytesOfContent(original!), isEncoded: false }
   return { form, text, schema, bytes: bytesOf({ form, text }), isEncoded: form === 'schema' }
 }
 
 /** A content that was decoded is its JSON, or its bytes in hex. */
-function textIn(form: Form, content: Content): string {
+function textIn(form: Form, content: Content & { readonly exact?: string }): string {
   if (form === 'hex' || content.original === undefined) return draftOf(content).text
-  return content.scalar === 'string' ? JSON.stringify(content.text) : content.text
+  return content.scalar === 'string' ? JSON.stringify(content.text) : (content.exact ?? content.text)
 }
 
 export function isHex(text: string): boolean {

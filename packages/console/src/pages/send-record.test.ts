@@ -6,12 +6,11 @@ import { canSendAgain, commandOf } from './send-record.ts'
 test('the equivalent command opts out of a schema of the topic that the dialog does not use', () => {
   const plain = { key: { text: 'k' }, value: { text: '{}' } }
   const encoded = { ...plain, encode: ['value'], valueSchema: { subject: 't-value' } } as const
-  const optionsOf = (record: Parameters<typeof commandOf>[1], ...withSchema: ('key' | 'value')[]) =>
-    commandOf('t', record, { registry: [], withSchema })?.split('--json')[1]
+  const optionsOf = (record: Parameters<typeof commandOf>[1], ...raw: ('key' | 'value')[]) =>
+    commandOf('t', { ...record, raw }, { registry: [] })?.split('--json')[1]
   assert.equal(optionsOf(plain), '')
   assert.equal(optionsOf(plain, 'value'), ' --schema none')
-  assert.equal(optionsOf({ ...plain, key: null }, 'key'), '')
-  assert.equal(optionsOf(encoded, 'key', 'value'), ' --schema latest --key-schema none')
+  assert.equal(optionsOf(encoded, 'key'), ' --schema latest --key-schema none')
 })
 
 test('the equivalent command names the chosen schema, and there is none for a GUID', () => {
@@ -25,7 +24,7 @@ test('the equivalent command names the chosen schema, and there is none for a GU
   ]
   for (const [choice, options] of cases) {
     const record: NewRecord = { key: { text: '1' }, value: { text: '2' }, encode: ['value'], ...choice }
-    assert.equal(commandOf('t', record, { registry: [], withSchema: [] })?.split('--json')[1], options)
+    assert.equal(commandOf('t', record, { registry: [] })?.split('--json')[1], options)
   }
 })
 

@@ -87,6 +87,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
   const value = usePart('value', { topic, target, original: record?.value, subjects })
   const encode = (['key', 'value'] as const).filter((name) => ({ key, value })[name].isEncoded)
   const withSchema = (['key', 'value'] as const).filter((name) => ({ key, value })[name].topicSubject !== null)
+  const raw = withSchema.filter((name) => !encode.includes(name) && { key, value }[name].bytes !== null)
   const isGuessed = origin !== null && record?.origin === undefined
   const { data: source } = useData<Topic>(isGuessed ? apiPath('topics', topic) : null)
   const { data: home } = useData<Topic>(isGuessed ? apiPath('topics', origin) : null)
@@ -105,6 +106,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     key: key.bytes,
     value: value.bytes,
     ...(encode.length === 0 ? {} : { encode }),
+    ...(raw.length === 0 ? {} : { raw }),
     ...(key.isEncoded && key.schema !== null && { keySchema: key.schema }),
     ...(value.isEncoded && value.schema !== null && { valueSchema: value.schema }),
     ...(protobufJson && [key, value].some((part) => part.isEncoded && part.isProtobuf) && { protobufJson }),
@@ -128,7 +130,7 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
     {
       title: record === undefined ? t.sendRecord : t.sendAgain,
       action: t.send,
-      command: body.replaces === undefined ? commandOf(target, body, { registry, withSchema }) : null,
+      command: body.replaces === undefined ? commandOf(target, body, { registry }) : null,
       missing: isReady ? null : target === '' ? t.missing.field(t.topic) : t.missing.record,
       refusal,
       run,
@@ -251,16 +253,14 @@ function HeaderFields(props: {
 
 interface CommandOptions {
   readonly registry: readonly string[]
-  /** The parts for which the topic has a schema. The command encodes them unless it is told not to. */
-  readonly withSchema: readonly ('key' | 'value')[]
 }
 
 /**
  * Returns the equivalent `ottla produce` command, which takes the record in the format of `ottla consume --json`.
  * Returns null if a schema has only a GUID, which the command does not take, or has not been chosen yet.
  */
-export function commandOf(topic: string, record: NewRecord, { registry, withSchema }: CommandOptions): string | null {
-  const { partition, key, headers = [], encode = [] } = record
+export function commandOf(topic: string, record: NewRecord, { registry }: CommandOptions): string | null {
+  const { partition, key, headers = [], encode = [], raw = [] } = record
   const choices = encode.map((part) => record[`${part}Schema`])
   if (choices.some((choice) => choice === undefined || choice.guid !== undefined)) return null
   const plain = (bytes: Bytes) => (bytes !== null && 'text' in bytes ? bytes.text : bytes)
@@ -281,9 +281,7 @@ export function commandOf(topic: string, record: NewRecord, { registry, withSche
   const schemas = encode.flatMap((part, index) => schemaOptions(choices[index]!, { topic, part }))
   if (record.protobufJson === true) schemas.push('--protobuf-json')
   if (schemas.length > 0) schemas.push(...registry)
-  for (const part of withSchema)
-    if (record[part] !== null && !encode.includes(part))
-      schemas.push(part === 'key' ? '--key-schema' : '--schema', 'none')
+  for (const part of raw) schemas.push(part === 'key' ? '--key-schema' : '--schema', 'none')
   const produce = (...options: string[]): string => ottlaCommand('produce', topic || 'TOPIC', [...options, ...schemas])
   if (line.length > COMMAND_LENGTH_MAX) return produce('--json', '--file', 'record.json')
   // Use printf if the line contains a backslash, because `echo` interprets backslashes in some shells.

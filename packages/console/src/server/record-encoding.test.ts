@@ -1,12 +1,9 @@
 /** The choice of a schema, and the permissions for it. api/record-formats.test.ts checks the bytes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
-import { systemClock, systemTimers } from '@ottla/base/time'
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { SchemaRegistry } from '@ottla/client/registry'
 import { onTwoBrokers } from '@ottla/client/testing/two-brokers.ts'
-import { encodeJson } from './record-encoding.ts'
+import { encodeRecord } from './record-encoding.ts'
 
 const GUID = '0123abcd-0123-abcd-0123-0123456789AB'
 const INT = { schema: '"int"' }
@@ -16,7 +13,6 @@ const REPLIES: Record<string, unknown> = {
   '/subjects/a-key/versions/latest': { ...INT, id: 2 },
   '/subjects/other/versions/3': { ...INT, id: 3 },
   '/subjects/files/versions/latest': { ...FILE, id: 6 },
-  '/subjects/lost/versions/latest': { ...INT, id: 9 },
   [`/schemas/guids/${GUID}/ids`]: [
     { context: '.eu', id: 4 },
     { context: '.', id: 5 },
@@ -25,24 +21,20 @@ const REPLIES: Record<string, unknown> = {
   '/schemas/ids/6': FILE,
 }
 
-function encode(body: Record<string, unknown>, { json = '1', part = 'value', context = {} } = {}) {
+async function encode(body: Record<string, unknown>, { json = '1', part = 'value', context = {} } = {}) {
   const replyTo = ({ path }: { path: string }) => REPLIES[path.replace(/\?.*/, '')]
   const requestJson = async (request: { path: string }) =>
     replyTo(request) ?? Promise.reject(new SchemaRegistryError(`No ${request.path}`, 'unknown'))
-  const http = async ({ url }: { url: URL }) => {
-    const reply = replyTo({ path: url.pathname })
-    return { status: reply === undefined ? 404 : 200, body: JSON.stringify(reply ?? { error_code: 40403 }) }
-  }
-  const ports = { clock: systemClock, timers: systemTimers, random: seededRandom(1), request: http }
-  const formats = new SchemaRegistry({ url: 'http://127.0.0.1:1', ports })
-  const all = { registry: { requestJson, requestObject: requestJson }, formats, user: null, ...context }
-  return encodeJson(json, { context: all as never, body, place: { topic: 'a', part, headers: [] } as never })
+  const all = { registry: { requestJson, requestObject: requestJson }, user: null, ...context } as never
+  const given = { key: null as Buffer | null, value: null as Buffer | null, [part]: Buffer.from(json) }
+  const record = await encodeRecord(given, { context: all, body: { ...body, encode: [part] }, topic: 'a' })
+  return (record.key ?? record.value)!
 }
 
 const idOf = async (...args: Parameters<typeof encode>) => (await encode(...args)).readInt32BE(1)
 
 test("the schema is the latest of the topic's subject, unless a version, an id or a GUID is chosen", async () => {
-  assert.equal(await idOf({ keySchema: { id: 3 } }), 1)
+  assert.equal(await idOf({}), 1)
   assert.equal(await idOf({}, { part: 'key' }), 2)
   assert.equal(await idOf({ valueSchema: { subject: 'other', version: 3 }, protobufJson: true }), 3)
   assert.equal(await idOf({ valueSchema: { id: 4 } }), 4)
@@ -59,6 +51,8 @@ test("bytes are base64 only in Protobuf's own JSON", async () => {
 
 test('a wrong choice or value gets its reason', async () => {
   for (const [body, json, status, message] of [
+    [{ raw: ['value'] }, '1', 400, /cannot be in both/],
+    [{ raw: ['values'] }, '1', 400, /"raw" must be an array of/],
     [{ protobufJson: 'yes' }, '1', 400, /"protobufJson" must be true or false/],
     [{ valueSchema: { id: 1, version: 1 } }, '1', 400, /"valueSchema" may have only one/],
     [{ valueSchema: { id: 1, guid: GUID } }, '1', 400, /may have only one/],
@@ -66,11 +60,16 @@ test('a wrong choice or value gets its reason', async () => {
       (guid) => [{ valueSchema: { guid } }, '1', 400, /is not a GUID/] as const,
     ),
     [{ valueSchema: { guid: GUID, subject: ':.us:a' } }, '1', 404, /has no id in the context of ":.us:a"/],
-    [{ valueSchema: { message: 'M' } }, '1', 400, /value schema is not Protobuf, so it has no message "M"/],
+    [
+      { valueSchema: { version: 3, subject: 'other', message: 'M' } },
+      '1',
+      400,
+      /value schema cannot be used: it is not Protobuf, so it has no message "M"/,
+    ],
     [{ valueSchema: { subject: 'lost' } }, '1', 404, /./],
-    [{}, '{', 400, /^The value is not JSON: /],
-    [{}, '"x"', 400, /^The value does not match the schema "a-value": /],
-    [{ valueSchema: { id: 4 } }, '"x"', 400, /^The value does not match the schema 4: /],
+    [{}, '{', 400, /^Invalid record: the value is not JSON: /],
+    [{}, '"x"', 400, /the value does not match its schema: /],
+    [{ valueSchema: { id: 4 } }, '"x"', 400, /the value does not match its schema: /],
   ] as const)
     await assert.rejects(encode(body, { json }), { status, message })
 })

@@ -1,11 +1,11 @@
 /**
- * Encodes the JSON of a new record's key or value with the schema that the caller has chosen. The schema is read with
- * the caller's permissions, as on the schema pages.
+ * Encodes a new record's key and value with the schemas that the caller has chosen, or else with the topic's. A schema
+ * is read with the caller's permissions, as on the schema pages.
  */
-import { errorMessageOf } from '@ottla/base'
-import { SchemaRegistryError } from '@ottla/client/errors'
-import { contextPrefixOf, fetchSchema, schemaOf, subjectPath } from '@ottla/client/registry'
-import { type JsonEncoder, jsonEncoder, protobufJsonConversion } from '@ottla/insight/records'
+import type { ProducerRecord } from '@ottla/client/producer'
+import { contextPrefixOf, fetchSchema, subjectPath } from '@ottla/client/registry'
+import type { Part } from '@ottla/insight/record-json'
+import { EncodingError, PartEncoder, type Remedies, type SchemaResponse } from '@ottla/insight/records'
 import { authorizeTopic, HttpError } from '@ottla/service'
 import type { SchemaChoice } from '../api.ts'
 import { type ApiContext, objectOf, textIn, wholeIn } from './api/route.ts'
@@ -18,45 +18,74 @@ interface Encoding {
   readonly context: ApiContext
   /** The request's `NewRecord`. */
   readonly body: Readonly<Record<string, unknown>>
-  readonly place: Parameters<JsonEncoder>[1]
+  readonly topic: string
 }
 
 const GUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
+const PARTS = ['key', 'value'] as const
+const REMEDIES: Remedies = {
+  protobufJson: '"Bytes are base64" (protobufJson)',
+  message: '"message" in the choice of the schema',
+  raw: 'choose the format Text or Hex (raw)',
+  encode: 'choose a version of the schema',
+  decode: 'ottla consume --decode',
+}
 
 /** Rejects with HttpError. */
-export async function encodeJson(json: string, { context, body, place }: Encoding): Promise<Buffer> {
-  const choice = choiceOf(body, place)
+export async function encodeRecord<Given extends ProducerRecord>(given: Given, encoding: Encoding): Promise<Given> {
+  const { context, body, topic } = encoding
+  const [chosen, raw] = [partsIn(body, 'encode'), partsIn(body, 'raw')]
+  let record = given
+  for (const part of PARTS) {
+    const isChosen = chosen.includes(part)
+    if (body[`${part}Schema`] !== undefined && !isChosen)
+      throw new HttpError(400, `"${part}Schema" needs "${part}" in "encode"`)
+    if (isChosen && raw.includes(part)) throw new HttpError(400, `"${part}" cannot be in both "encode" and "raw"`)
+    if (record[part] === null || raw.includes(part) || (!isChosen && context.registry === null)) continue
+    const choice = choiceOf(body, { topic, part })
+    record = await readSubject(context, choice.subject, async (registry) => {
+      try {
+        return (await (await encoderOf(registry, { ...encoding, part, choice, isChosen }))?.encoded(record)) ?? record
+      } catch (cause) {
+        throw cause instanceof EncodingError ? new HttpError(400, `Invalid record: ${cause.message}`, { cause }) : cause
+      }
+    })
+  }
+  return record
+}
+
+function partsIn(body: Encoding['body'], name: string): readonly unknown[] {
+  const parts = body[name] ?? []
+  if (Array.isArray(parts) && parts.every((part) => PARTS.includes(part))) return parts
+  throw new HttpError(400, `"${name}" must be an array of "key" and "value"`)
+}
+
+async function encoderOf(
+  registry: Registry,
+  { context, body, topic, part, choice, isChosen }: Encoding & { part: Part; choice: Choice; isChosen: boolean },
+): Promise<PartEncoder | null> {
+  const { client, signal, isShared } = context
   const { subject, message } = choice
   const { protobufJson = false } = body
   if (typeof protobufJson !== 'boolean') throw new HttpError(400, '"protobufJson" must be true or false')
+  const form = { topic, part, registry, message, protobufJson, optionNames: REMEDIES }
   const ownId = choice.id ?? choice.guid
-  return await readSubject(context, subject, async (registry) => {
-    // With the console's credentials, an id reaches the schemas of all subjects, and an error names their fields. So it
-    // needs the permissions of a resend: to read records, which are decoded with any id, and to write them.
-    if (ownId !== undefined && isFiltered(context)) {
-      await authorizeTopic(context.client, { topic: topicOf(subject)!, operation: 'read' })
-      await authorizeTopic(context.client, { topic: place.topic, operation: 'write' })
-    }
-    const found = await findSchema(registry, choice)
-    const { id, schemaType: type } = found
-    if (message !== undefined && type !== 'PROTOBUF')
-      throw new HttpError(400, `The ${place.part} schema is not Protobuf, so it has no message "${message}"`)
-    try {
-      const isBase64 = protobufJson && type === 'PROTOBUF'
-      const convert = isBase64
-        ? await protobufJsonConversion(await schemaOf(registry, found), message ?? null)
-        : undefined
-      return await jsonEncoder(context.formats!, { id: Number(id), type, subject, message, convert })(json, place)
-    } catch (cause) {
-      if (cause instanceof SchemaRegistryError) throw cause
-      const problem =
-        cause instanceof SyntaxError ? 'is not JSON' : `does not match the schema ${ownId ?? `"${subject}"`}`
-      throw new HttpError(400, `The ${place.part} ${problem}: ${errorMessageOf(cause)}`, { cause })
-    }
-  })
+  // The page names the topic's subject by default, so only a version shows that the user has chosen it.
+  const isDefault = body[`${part}Schema`] !== undefined && subject === `${topic}-${part}`
+  if (!isChosen || (isDefault && (ownId ?? choice.version) === undefined)) {
+    const found = await PartEncoder.ofTopic({ ...form, client, isBuiltIn: !isShared, needsRead: !isChosen, signal })
+    if (found !== null || !isChosen) return found
+  }
+  // With the console's credentials, an id reaches the schemas of all subjects, and an error names their fields. So it
+  // needs the permissions of a resend: to read records, which are decoded with any id, and to write them.
+  if (ownId !== undefined && isFiltered(context)) {
+    await authorizeTopic(client, { topic: topicOf(subject)!, operation: 'read' })
+    await authorizeTopic(client, { topic, operation: 'write' })
+  }
+  return await PartEncoder.of(await findSchema(registry, choice), form)
 }
 
-function choiceOf(body: Encoding['body'], { topic, part }: Encoding['place']): Choice {
+function choiceOf(body: Encoding['body'], { topic, part }: { topic: string; part: Part }): Choice {
   const given = objectOf(body[`${part}Schema`] ?? {})
   const text = (name: string) => (given[name] === undefined ? undefined : textIn(given, name))
   const which = { version: wholeIn(given, 'version'), id: wholeIn(given, 'id'), guid: text('guid') }
@@ -67,10 +96,7 @@ function choiceOf(body: Encoding['body'], { topic, part }: Encoding['place']): C
 }
 
 /** Returns the registry's description of the schema, with its id. */
-async function findSchema(
-  registry: Registry,
-  { subject, version, id, guid }: Choice,
-): ReturnType<Registry['requestObject']> {
+async function findSchema(registry: Registry, { subject, version, id, guid }: Choice): Promise<SchemaResponse> {
   if (id !== undefined) return { ...(await fetchSchema(registry, `ids/${id}`, subject)), id }
   if (guid === undefined)
     return await registry.requestObject({ path: `${subjectPath(subject)}/versions/${version ?? 'latest'}` })

@@ -2,12 +2,10 @@
  * Chooses the schema registry for each caller. This is the configured registry if there is one, and otherwise the
  * built-in registry, which is accessed with the caller's own permissions.
  */
-import { systemRandom } from '@ottla/base'
-import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
-import { type RegistryAddress, RegistryConnection, SchemaRegistry } from '@ottla/client/registry'
+import { type RegistryAddress, RegistryConnection } from '@ottla/client/registry'
 import { onTopic } from '@ottla/insight/access'
 import type { Access, ClusterMemory } from '@ottla/insight/cluster'
 import { type Masks, NoRegistryError, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records'
@@ -21,8 +19,6 @@ export interface CallerRegistry {
   readonly registry: Pick<RegistryConnection, 'requestObject' | 'requestJson'> | null
   /** Like `registry`, but a request starts the built-in registry if the cluster has not used it yet. */
   readonly connection: RegistryConnection | null
-  /** The formats that encode records. They use the same credentials as `registry`. */
-  readonly formats: SchemaRegistry | null
   /** Whether requests carry the console's credentials instead of the caller's. */
   readonly isShared: boolean
   readonly reader: RecordReader
@@ -37,8 +33,6 @@ const BUILT_IN = { urls: ['http://listener/registry'], login: null }
  * until all schemas are loaded.
  */
 const BUILT_IN_WAIT_MS_MAX = 5_000
-/** How long a record that is sent waits for an unavailable registry. */
-const ENCODING_WAIT_MS_MAX = 5_000
 
 export function registrySource(
   settings: ServiceSettings,
@@ -52,7 +46,6 @@ export function registrySource(
   const shared = {
     registry,
     connection: registry,
-    formats: address && formatsAt(address, httpRequest),
     isShared: true,
     reader: new RecordReader(new Schemas(registry, time), masks),
   }
@@ -64,22 +57,15 @@ export function registrySource(
       const connection = new RegistryConnection(BUILT_IN, callService)
       const own = ifUsed(connection, { client, memory })
       const schemas = new Schemas(own, { ...time, waitMsMax: BUILT_IN_WAIT_MS_MAX })
-      const formats = formatsAt(BUILT_IN, callService)
       known.set(client, {
         registry: own,
         connection,
-        formats,
         isShared: false,
         reader: new RecordReader(schemas, masks),
       })
     }
     return known.get(client)!
   }
-}
-
-function formatsAt(address: RegistryAddress, request: HttpClient): SchemaRegistry {
-  const ports = { clock: systemClock, timers: systemTimers, random: systemRandom, request }
-  return new SchemaRegistry({ url: [], address: () => address, timeoutMs: ENCODING_WAIT_MS_MAX, ports })
 }
 
 function configuredAddress(settings: ServiceSettings): RegistryAddress | null {

@@ -6,7 +6,7 @@ import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers
 import { ExplainAccess } from '@ottla/protocol/apis/10030-explain-access.ts'
 import type { ApiContext } from './api/route.ts'
 import { SCHEMA_ROUTES } from './api/schema-routes.ts'
-import { encodeJson } from './record-encoding.ts'
+import { encodeRecord } from './record-encoding.ts'
 import { needOf } from './subject-access.ts'
 
 for (const [subject, resource] of [
@@ -136,8 +136,8 @@ test(
     const registry = { requestObject: () => Promise.reject(new Error('The registry was asked')) }
     const context = { client, user: 'User:ANONYMOUS', isShared: true, registry } as unknown as ApiContext
     const send = (source: string, topic: string) => {
-      const body = { valueSchema: { subject: `${source}-value`, id: 7 } }
-      return encodeJson('{}', { context, body, place: { topic, part: 'value', headers: [] } })
+      const body = { encode: ['value'], valueSchema: { subject: `${source}-value`, id: 7 } }
+      return encodeRecord({ key: null, value: '{}' }, { context, body, topic })
     }
     await assert.rejects(send('write', 'read'), /The registry was asked/)
     await assert.rejects(send('read', 'a'), { permission: 'read' })

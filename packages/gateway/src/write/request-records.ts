@@ -5,9 +5,10 @@
 import { isUtf8 } from 'node:buffer'
 import { decodeText, markedEncoding } from '@ottla/base'
 import { type ProducerRecord, sizeOf } from '@ottla/client/producer'
-import { InputError, isBase64, jsonLines } from '@ottla/insight/record-json'
+import { InputError, isLikelySeconds, jsonLines, type Part } from '@ottla/insight/record-json'
+import { EncodingError, type PartEncoder } from '@ottla/insight/records'
 import { HttpError, jsonCost } from '@ottla/service'
-import type { EncodingOptions, Part } from '../caller-schemas.ts'
+import { type EncodingOptions, registryFailure } from '../caller-schemas.ts'
 import { type Call, invalid } from '../route.ts'
 import { contentModeOf, forEachEvent, isJsonObject } from './cloud-events.ts'
 import { type RecordHeader, sharedHeadersOf } from './kept-headers.ts'
@@ -55,11 +56,11 @@ export interface RecordsPlan {
   readonly isTombstone: boolean
   /** Whether an empty body is a null value, as for a CloudEvent without data. */
   readonly isEmptyNull: boolean
-  /** The parts that are JSON to be encoded with a schema. */
-  readonly encoded: readonly Part[]
-  /** Whether that JSON has base64 in the bytes fields of a Protobuf schema. */
-  readonly protobufJson: boolean
+  /** The parts that may be encoded with a schema. */
+  readonly encodings: readonly EncodingOptions[]
 }
+
+type Encoders = ReadonlyMap<Part, Pick<PartEncoder, 'isFound' | 'copiedId' | 'encoded'>>
 
 /** Creates an error for an invalid record in the request. */
 export function recordError({ line, isEvent }: Omit<RequestRecord, 'record'>, reason: string, status = 400): HttpError {
@@ -81,16 +82,22 @@ export function planOf(call: Pick<Call, 'query' | 'headers'>): RecordsPlan {
     throw invalid(`The query parameter ${given} does not apply to JSON lines: use the fields of each line`)
   const [key, partition, timestampMs] = [query.text('key'), query.integer('partition'), query.integer('timestamp')]
   const optional = { ...(partition !== null && { partition }), ...(timestampMs !== null && { timestampMs }) }
-  const encode = query.text('encode')
-  const protobufJson = query.flag('protobufJson')
-  if (protobufJson && encode === null) throw invalid('The query parameter protobufJson needs encode')
+  if (isLikelySeconds(timestampMs ?? 0))
+    throw invalid('The timestamp looks like seconds, and as milliseconds it is in 1970. Write it in milliseconds')
+  const has = (name: string, part: Part): boolean => [part, 'both'].includes(query.text(name) ?? '')
+  const encodings = (['key', 'value'] as const).flatMap((part) => {
+    const isChosen = has('encode', part)
+    if (isChosen && has('raw', part)) throw invalid(`The ${part} cannot be both raw and encoded`)
+    const isAbsent = part === 'key' ? form !== 'records' && key === null : query.flag('tombstone')
+    const message = query.text(part === 'key' ? 'keyMessage' : 'message') ?? undefined
+    return isAbsent || has('raw', part) ? [] : [{ part, isChosen, protobufJson: query.flag('protobufJson'), message }]
+  })
   return {
     form,
     shared: { key, headers: sharedHeadersOf(call, mode), ...optional },
     isTombstone: query.flag('tombstone'),
     isEmptyNull: mode === 'binary',
-    encoded: (['key', 'value'] as const).filter((part) => encode === part || encode === 'both'),
-    protobufJson,
+    encodings,
   }
 }
 
@@ -98,12 +105,17 @@ export async function recordsOf(
   body: Buffer,
   { call, plan }: { call: Call; plan: RecordsPlan },
 ): Promise<RequestRecord[]> {
-  const { form, shared, isTombstone, isEmptyNull } = plan
+  const { form, isTombstone, isEmptyNull } = plan
+  const encoders = await encodersOf(call, plan)
+  // For an encoder, a string would have to be JSON.
+  const { key } = plan.shared
+  const shared = encoders.has('key') && key != null ? { ...plan.shared, key: Buffer.from(key) } : plan.shared
   if (isTombstone && body.length > 0) throw invalid('A tombstone must not have a value: send an empty body')
   const bytes = form === 'single' ? body : utf8Of(body)
-  await call.body.reserve(costOf(bytes, plan))
+  await call.body.reserve(costOf(bytes, plan, encoders))
   const records: RequestRecord[] = []
-  const recordOf = form === 'records' ? envelopeParser(plan) : (value: Buffer): ProducerRecord => ({ ...shared, value })
+  const recordOf =
+    form === 'records' ? envelopeParser(plan, encoders) : (value: Buffer): ProducerRecord => ({ ...shared, value })
   const isNull = isTombstone || (isEmptyNull && body.length === 0)
   if (form === 'single') records.push({ record: { ...shared, value: isNull ? null : body }, line: null })
   else if (form === 'events') {
@@ -120,16 +132,24 @@ export async function recordsOf(
       records.push({ record, line })
     })
   }
-  for (const part of plan.encoded) await encode(records, { call, part, protobufJson: plan.protobufJson })
+  for (const [part, encoder] of encoders)
+    for (const [i, { record, ...place }] of records.entries()) {
+      const encoded = await encoder.encoded(record).catch((error) => {
+        if (error instanceof EncodingError) throw recordError(place, error.message)
+        const advice = encoder.isFound ? `. If the topic has no schema, add raw=${part}` : ''
+        throw registryFailure(error, { subject: `${call.name}-${part}`, advice })
+      })
+      records[i] = { record: encoded, ...place }
+    }
   // A producer may hold the records for many seconds.
   call.body.keep(records.reduce((sum, { record }) => sum + retainedBytes(record), 0))
   return records
 }
 
 /** Estimates the memory that the records will take. Throws if a limit is exceeded. */
-function costOf(bytes: Buffer, { form, shared, encoded }: RecordsPlan): number {
+function costOf(bytes: Buffer, { form, shared }: RecordsPlan, encoders: Encoders): number {
   const isEvent = form === 'events'
-  const isJson = form === 'records' || isEvent || encoded.includes('value')
+  const isJson = form === 'records' || isEvent || encoders.has('value')
   // Lines are parsed one at a time, so only the most expensive line counts.
   let [count, parsingBytes] = [0, 0]
   const measure = (text: Buffer, line: number | null): void => {
@@ -175,12 +195,13 @@ function forEachLine(bytes: Buffer, take: (text: Buffer, line: number) => void):
   }
 }
 
-function envelopeParser({ shared, encoded }: RecordsPlan): (text: Buffer, line: number) => ProducerRecord {
+function envelopeParser({ shared }: RecordsPlan, encoders: Encoders): (text: Buffer, line: number) => ProducerRecord {
   let current = 0
   const parse = jsonLines({
     headers: shared.headers as readonly { key: string; value: string }[],
     partition: shared.partition ?? null,
-    isJson: (part, parsed) => encoded.includes(part) || (typeof parsed !== 'string' && !isBase64(parsed)),
+    encoders,
+    advice: 'to store each line as it is, add lines=values',
     onLeftOut: ({ transaction }) => {
       throw recordError({ line: current }, `its transaction is ${transaction}`)
     },
@@ -192,7 +213,7 @@ function envelopeParser({ shared, encoded }: RecordsPlan): (text: Buffer, line: 
       return parse(text, line)!
     } catch (error) {
       if (!(error instanceof InputError)) throw error
-      throw invalid(`${error.message}. Nothing was written. To store each line as it is, add lines=values`)
+      throw invalid(`${error.message}. Nothing was written`)
     }
   }
 }
@@ -210,23 +231,17 @@ function utf8Of(body: Buffer): Buffer {
   }
 }
 
-/**
- * Encodes the keys or values of the records in place. Null is passed through unencoded, so that a tombstone needs no
- * schema.
- */
-async function encode(records: RequestRecord[], { call, ...options }: { call: Call } & EncodingOptions): Promise<void> {
-  const { part } = options
-  if (records.every(({ record }) => record[part] == null)) return
-  const encodeJson = await call.schemas.encoderOf(call.name, options)
-  for (const [i, { record, ...place }] of records.entries()) {
-    const given = record[part] ?? null
-    if (given === null) continue
-    try {
-      const json = typeof given === 'string' ? given : decodeText(given, `the ${part}`)
-      records[i] = { record: { ...record, [part]: await encodeJson(json) }, ...place }
-    } catch (error) {
-      if (error instanceof HttpError) throw error
-      throw recordError(place, `cannot encode the ${part} with its schema: ${(error as Error).message}`)
-    }
+/** A failed lookup is an error only for a record that has the part, so that a tombstone needs no schema. */
+async function encodersOf({ schemas, name }: Call, { encodings }: RecordsPlan): Promise<Encoders> {
+  const encoders = new Map<Part, NonNullable<ReturnType<Encoders['get']>>>()
+  for (const options of encodings) {
+    const encoder = await schemas.encoderOf(name, options).catch((error: unknown) => ({
+      isFound: !options.isChosen,
+      copiedId: () => null,
+      encoded: <Given extends ProducerRecord>(record: Given) =>
+        record[options.part] == null ? Promise.resolve(record) : Promise.reject(error),
+    }))
+    if (encoder !== null) encoders.set(options.part, encoder)
   }
+  return encoders
 }

@@ -85,7 +85,7 @@ test('writes nothing if any part of the request is invalid', async () => {
   const good = '{"key":"k","value":"v"}\n'
   const cases: [line: string | Buffer, status: number, message: RegExp][] = [
     ['{"key":"k","value":', 400, /^Line 2: it is not a JSON object/],
-    ['{"name":"Ada"}', 400, /^Line 2: "name" is not one of .* into "value"/],
+    ['{"name":"Ada"}', 400, /^Line 2: "name" is not one of .* add lines=values/],
     ['{"key":"k","value":{"base64":"%"}}', 400, /^Line 2: value is not base64/],
     [Buffer.from('{"key":"k","value":"\xfc"}', 'latin1'), 400, /^Line 2: it is not UTF-8/],
     ['{"key":"k","value":{"base64":"AAAAA"}}', 400, /^Line 2: value is not base64/],
@@ -216,7 +216,7 @@ for (const [schemaType, schema] of Object.entries(SCHEMAS)) {
     const lines = [{ value: { id: 1 } }, { value: null }, { value: { id: true } }]
     assert.match(
       (await gateway.postLines(`${URL}?encode=value`, lines)).json.message,
-      /^Line 3: cannot encode the value/,
+      /^Line 3: the value does not match its schema: id: /,
     )
     assert.equal((await gateway.request(`${URL}?encode=both&key=1`, { body: value })).status, 404)
     const { text, lines: read } = await gateway.request(`${URL}?decode=true`)

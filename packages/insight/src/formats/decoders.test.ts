@@ -39,7 +39,7 @@ test('shows an Avro UUID in canonical form, whether stored as a string or as byt
   assert.equal(await avroJson({ ...schema, logicalType: 'other' }, Buffer.alloc(16, 1)), `"0x${'01'.repeat(16)}"`)
 })
 
-test('shows Avro numbers at full precision, timestamps as dates, and printable bytes as text', async () => {
+test('shows Avro numbers at full precision, timestamps as dates, and bytes in hex', async () => {
   const schema = {
     type: 'record',
     name: 'shop.Order',
@@ -72,7 +72,7 @@ test('shows Avro numbers at full precision, timestamps as dates, and printable b
   const bytes = encoded(schema as avsc.Schema, { ...order, next: { 'shop.Order': { ...order, next: null } } })
   const expected = (next: string): string =>
     '{"id":9223372036854775807,"low":-9223372036854775808,"price":-184467440737095516.15,' +
-    '"at":"2026-01-01T00:00:00.123456Z","day":"1969-12-31","rate":1.1,"raw":"0x01ff","note":"hé","state":"PAID",' +
+    '"at":"2026-01-01T00:00:00.123456Z","day":"1969-12-31","rate":1.1,"raw":"0x01ff","note":"0x68c3a9","state":"PAID",' +
     `"tags":{"a":[1,-2]},"next":${next}}`
   assert.equal(await avroJson(schema, bytes), expected(expected('null')))
 })

@@ -1,11 +1,7 @@
 /** Tests the samples with the encoders that the console sends them through. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { systemRandom } from '@ottla/base'
-import { systemClock, systemTimers } from '@ottla/base/time'
-import { SchemaRegistry } from '@ottla/client/registry'
 import { jsonEncoder } from './json-encoder.ts'
-import { protobufJsonConversion } from './protobuf-json.ts'
 import { sampleOf } from './samples.ts'
 
 const NOW = '2026-03-01T12:30:05'
@@ -16,13 +12,11 @@ const UUID = '00000000-0000-0000-0000-000000000000'
 async function accepted(type: string, source: unknown, message: string | null = null) {
   const schema = { type, text: type === 'PROTOBUF' ? String(source) : JSON.stringify(source), references: [] }
   const sample = await sampleOf(schema, { message, nowMs })
-  const request = async () => ({ status: 200, body: JSON.stringify({ schemaType: type, schema: schema.text }) })
-  const ports = { clock: systemClock, timers: systemTimers, random: systemRandom, request }
-  const registry = new SchemaRegistry({ url: 'http://registry', ports })
-  const conversions = type === 'PROTOBUF' ? [undefined, await protobufJsonConversion(schema, message)] : [undefined]
-  for (const convert of conversions) {
-    const encode = jsonEncoder(registry, { id: 1, type, message: message ?? undefined, convert })
-    await encode(sample.text, { topic: 't', part: 'value', headers: [] })
+  for (const protobufJson of [false, true]) {
+    const optionNames = { protobufJson: '', message: '' }
+    const form = { message: sample.message ?? undefined, protobufJson, optionNames }
+    const { parse, encode } = await jsonEncoder({ ...schema, id: 1 }, form)
+    encode(parse(sample.text))
   }
   return { ...sample, value: JSON.parse(sample.text) }
 }

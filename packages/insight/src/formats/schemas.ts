@@ -16,7 +16,7 @@ import {
   timeText,
   type ValueMaker,
 } from '@ottla/schemas'
-import { bytesJson, ConnectJson, floatJson, listJson, numberJson, objectJson } from '@ottla/schemas/display'
+import { ConnectJson, floatJson, hexJson, listJson, numberJson, objectJson } from '@ottla/schemas/display'
 import { dropOldest } from '../drop-oldest.ts'
 import type { Content, ReasonCode } from '../views.ts'
 import { avroNames, type OtherNames, protobufNames } from './other-names.ts'
@@ -28,10 +28,10 @@ const jsonMaker: ValueMaker<string> = {
   integer: String,
   float: floatJson,
   double: numberJson,
-  bytes: bytesJson,
-  bytesBesideText: (value) => `{"base64":"${value.toString('base64')}"}`,
+  bytes: hexJson,
   string: (value) => JSON.stringify(value),
   decimal: decimalText,
+  powerOfTen: (unscaled, exponent) => `${unscaled}e${exponent}`,
   time: (value, time) => `"${timeText(value, time)}"`,
   list: listJson,
   map: (names, values) => objectJson(names.map((name, index) => [name, values[index]!])),
@@ -59,16 +59,24 @@ export function envelopeDecoder(): (bytes: Buffer) => string | null {
   }
 }
 
+/**
+ * How much of a Protobuf message its JSON has. `named`: the fields that a mask can identify. `all`: also those that the
+ * schema lacks. `exact`: also the precision of decimals, which is no part of their value.
+ */
+export type Detail = 'named' | 'all' | 'exact'
+
 export interface SchemaDecoder {
   readonly as: Content['as']
   /**
    * Decodes the bytes to JSON, and throws if they do not match the schema. If the schema id is in a header, `head` is
-   * the rest of that header.
+   * the rest of that header. The default detail is `named`.
    */
-  readonly read: (bytes: Buffer, head?: Buffer) => string
+  readonly read: (bytes: Buffer, head?: Buffer, detail?: Detail) => string
   /** For Protobuf: returns the full name of the message of bytes that `read` has decoded. */
   readonly messageOf?: (bytes: Buffer, head?: Buffer) => string
   readonly otherNames?: OtherNames
+  /** For Protobuf: whether the detail `exact` can differ from `all`. */
+  readonly hasDecimals?: boolean
 }
 
 export interface Unreadable {
@@ -267,18 +275,14 @@ export function unreadable(reasonCode: ReasonCode, reason: string): Unreadable {
   return { reasonCode, reason }
 }
 
-/** `bytes` returns the JSON of a bytes field. */
-export async function decoderOf(
-  { type, text, references }: RegisteredSchema,
-  bytes = bytesJson,
-): Promise<SchemaDecoder | Unreadable> {
+export async function decoderOf({ type, text, references }: RegisteredSchema): Promise<SchemaDecoder | Unreadable> {
   try {
     if (type === 'JSON') return { as: 'json', read: await jsonDecoder(text) }
     if (type === 'AVRO') {
-      const read = await avroDecoder(text, references, bytes)
+      const read = await avroDecoder(text, references)
       return { as: 'avro', read, otherNames: avroNames([text, ...references.map((one) => one.text)]) }
     }
-    if (type === 'PROTOBUF') return { as: 'protobuf', ...(await protobufDecoder(text, references, bytes)) }
+    if (type === 'PROTOBUF') return { as: 'protobuf', ...(await protobufDecoder(text, references)) }
     return unreadable('schema-unreadable', `Schemas of type ${type} are not supported`)
   } catch (error) {
     return unreadable('schema-unreadable', `The schema cannot be parsed: ${(error as Error).message}`)
@@ -317,12 +321,10 @@ async function jsonDecoder(schema: string): Promise<SchemaDecoder['read']> {
 export async function avroDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
-  bytes = bytesJson,
 ): Promise<SchemaDecoder['read']> {
-  const { avroReader } = await import('@ottla/schemas/avro')
-  const { parseAvro } = await import('@ottla/schemas/avro')
+  const { avroReader, jsonInBranch, parseAvro } = await import('@ottla/schemas/avro')
   const texts = references.map(({ text }) => text)
-  const read = avroReader({ ...jsonMaker, bytes }, parseAvro(schema, texts))
+  const read = avroReader({ ...jsonMaker, forBranch: jsonInBranch }, parseAvro(schema, texts))
   return (bytes) => {
     const from = new ByteReader(bytes)
     const json = read(from)
@@ -334,20 +336,24 @@ export async function avroDecoder(
 export async function protobufDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
-  bytes = bytesJson,
 ): Promise<Required<Omit<SchemaDecoder, 'as'>>> {
-  const { parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
-  const { MessageReader } = await import('@ottla/schemas/protobuf')
+  const { MessageReader, parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
   const parsed = parseProtobuf(schema, references)
-  const reader = new MessageReader({ ...jsonMaker, bytes }, { names: 'proto', showsEmpty: false })
+  const style = { names: 'proto', showsEmpty: false } as const
+  const readers = {
+    named: new MessageReader(jsonMaker, style),
+    all: new MessageReader(jsonMaker, { ...style, showsUnknown: true }),
+    exact: new MessageReader(jsonMaker, { ...style, showsUnknown: true, showsPrecision: true }),
+  }
   const typeOf = (body: ByteReader, head?: Buffer) =>
     readMessageType(parsed, head === undefined ? body : new ByteReader(head), body)
   return {
-    read: (bytes, head) => {
+    read: (bytes, head, detail = 'named') => {
       const body = new ByteReader(bytes)
-      return reader.read(typeOf(body, head), body.take(body.left))
+      return readers[detail].read(typeOf(body, head), body.take(body.left))
     },
     otherNames: protobufNames(parsed.messages),
+    hasDecimals: [schema, ...references.map(({ text }) => text)].some((text) => text.includes('Decimal')),
     messageOf: (bytes, head) => typeOf(new ByteReader(bytes), head).fullName.slice(1),
   }
 }

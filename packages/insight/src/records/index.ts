@@ -1,6 +1,4 @@
 /** The entry point for records: search, live view, decoding by schema, and masked fields. */
-export { type JsonEncoder, jsonEncoder, type ValueEncoder, valueEncoder } from '../formats/json-encoder.ts'
-export { protobufJsonConversion } from '../formats/protobuf-json.ts'
 export { sampleOf } from '../formats/samples.ts'
 export {
   decoderOf,
@@ -15,6 +13,7 @@ export { liveLines } from './live-view.ts'
 export { fieldsIn, MASK_TEXT, type MaskRules, Masks } from './masks.ts'
 export { NewestRecords } from './newest-records.ts'
 export { withReadTimeout } from './read-timeout.ts'
+export { EncodingError, hasNoSchemas, PartEncoder, type Remedies, type SchemaResponse } from './record-encoder.ts'
 export { type FilteredRecord, filtered, pathOf, RecordFilter } from './record-filter.ts'
 export { RecordReader } from './record-reader.ts'
 export { Search, type SearchOptions } from './search.ts'

@@ -199,6 +199,8 @@ test('a path holds through the names that an encoding puts into it', () => {
     ['{"card":{"number":null,"old":{"number":1}}}', '{"card":{"number":"•••","old":{"number":"•••"}}}'],
     ['{"card":{"number":{"a":1},"old":{"number":1}}}', '{"card":{"number":"•••","old":{"number":"•••"}}}'],
     ['{"card":"0x0e34"}', '{"card":"•••"}'],
+    [`{"a":"${hex('{"p\\u0061ssword":1}')}"}`, '{"a":"•••"}'],
+    [`{"a":"${hex(btoa('{"password":1}'))}"}`, '{"a":"•••"}'],
     ['{"card":{"bytes":"\\u000e4"},"a":"\\u000e4"}', '{"card":{"bytes":"•••"},"a":"\\u000e4"}'],
     [`{"a":"${hex('\0{"Password":1}')}"}`, '{"a":"•••"}'],
   ]

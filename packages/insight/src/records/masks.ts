@@ -216,8 +216,8 @@ export class Masks {
    * Masks non-JSON text, including any JSON in it, because applications embed JSON in strings and after other text, as
    * in a log line.
    */
-  #inText(text: string, { path, progress }: PathState): string {
-    if (HEX_BYTES.test(text)) return this.#mayHoldHidden(text, progress) ? MASK_TEXT : text
+  #inText(text: string, { path, progress }: Pick<PathState, 'path' | 'progress'>): string {
+    if (HEX_BYTES.test(text)) return this.#mayHoldHidden(text, { path, progress }) ? MASK_TEXT : text
     if (progress.begun.length > 0 && CONTROL.test(text)) return MASK_TEXT
     const root = (): PathState => new PathState(path.slice(-1), { isRoot: true, isShown: false, progress })
     if (LIKE_JSON.test(text)) return this.#json(text, root()) ?? MASK_TEXT
@@ -234,10 +234,11 @@ export class Masks {
     return json === null || this.#hiddenWordIn(text.slice(0, at)) !== null ? MASK_TEXT : `${text.slice(0, at)}${json}`
   }
 
-  /** Bytes may be a serialized record, in which a masked path continues, or which has a masked name. */
-  #mayHoldHidden(hex: string, { begun }: Progress): boolean {
+  /** Bytes may be a serialized record, in which a masked path continues, or which has a masked name, perhaps escaped. */
+  #mayHoldHidden(hex: string, state: Pick<PathState, 'path' | 'progress'>): boolean {
     const text = Buffer.from(hex.slice(2), 'hex').toString()
-    return begun.length > 0 || this.#hiddenWords.some(({ part }) => part.test(text))
+    if (state.progress.begun.length > 0 || this.#hiddenWords.some(({ part }) => part.test(text))) return true
+    return this.#inText(text, state) !== text
   }
 
   #rootOf(name: string): PathState {

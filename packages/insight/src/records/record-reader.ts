@@ -76,6 +76,8 @@ type Decoded = Pick<Content, 'as' | 'text' | 'scalar' | 'schemaId'> & {
   readonly otherNames?: OtherNames | undefined
 }
 
+type Details = Pick<Content, 'schemaId' | 'schemaGuid' | 'message'> & { readonly exact?: string }
+
 type Undecoded = Unreadable & { readonly schemaId?: number }
 
 export class RecordReader {
@@ -227,20 +229,22 @@ export class RecordReader {
     if (this.#masks !== null) return truncate(this.#masked(bytes, decoded, { part, isNamed }), bytesMax)
     if (decoded === null) return contentOf(bytes, bytesMax)
     if (!('text' in decoded)) return { ...contentOf(bytes, bytesMax), ...decoded }
-    const names = this.#schemaNames(bytes, { topic, part, headers })
+    const { exact, ...names } = this.#details(bytes, decoded.as, { topic, part, headers })
     const content = truncate({ ...decoded, ...names, bytes: bytes.length, cut: false }, bytesMax)
-    return content.cut ? content : { ...content, original: bytes.toString('base64') }
+    if (content.cut) return content
+    return { ...content, original: bytes.toString('base64'), ...(exact && exact !== content.text && { exact }) }
   }
 
-  /** Names the schema and the message of decoded bytes. A search does not need that. */
-  #schemaNames(bytes: Buffer, { topic, part, headers }: Shown): Pick<Content, 'schemaId' | 'schemaGuid' | 'message'> {
+  /** What a resend needs to know of decoded bytes, and a search does not. */
+  #details(bytes: Buffer, as: Content['as'], { topic, part, headers }: Shown): Details {
     const framed = framingOf(bytes, part, headers)
     if (framed === null) return {}
     const { path, payload, head } = framed
     const id = path.startsWith('ids/') ? { schemaId: Number(schemaName(path)) } : { schemaGuid: schemaName(path) }
     const schema = this.#schemas.known(path, `${topic}-${part}`)
-    const message = schema !== undefined && 'read' in schema ? schema.messageOf?.(payload, head) : undefined
-    return message === undefined ? id : { ...id, message }
+    if (as !== 'protobuf' || schema === undefined || !('read' in schema)) return id
+    const exact = schema.hasDecimals === true ? schema.read(payload, head, 'exact') : ''
+    return { ...id, message: schema.messageOf!(payload, head), ...(exact.startsWith('{') && { exact }) }
   }
 
   #masked(
@@ -288,7 +292,8 @@ export class RecordReader {
       return asJson() ?? (mayBeLong && isLong(schema.reasonCode) ? null : { ...schema, ...idField })
     try {
       const names = this.#masks && { otherNames: schema.otherNames }
-      return { as: schema.as, ...displayedJson(schema.read(payload, head)), ...idField, ...names }
+      const json = schema.read(payload, head, this.#masks === null ? 'all' : 'named')
+      return { as: schema.as, ...displayedJson(json), ...idField, ...names }
     } catch (error) {
       // Omit the error message if masking is enabled, because it may contain part of the value.
       const why = this.#masks === null ? `: ${(error as Error).message}` : ''

@@ -10,7 +10,7 @@ test("by default, Kafka Connect's types are converted only in JSON input", () =>
     const kind = new AvroKind({ wanted: null, longs: 'number', message: null, ...options })
     return [...kind.writer(DATE).encode('1970-01-03')]
   }
-  assert.deepEqual([encode({ input: 'json' }), encode({ connectTypes: true })], [[4], [4]])
-  for (const options of [{}, { input: 'values' }, { input: 'json', connectTypes: false }] as const)
+  assert.deepEqual([encode({ input: { bytesOf: Buffer.from } }), encode({ connectTypes: true })], [[4], [4]])
+  for (const options of [{}, { input: 'values' }, { input: { bytesOf: Buffer.from }, connectTypes: false }] as const)
     assert.throws(() => encode(options), /int/)
 })

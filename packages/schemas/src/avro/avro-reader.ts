@@ -35,8 +35,13 @@ const BOOLEANS = [false, true]
 
 export type Read<T> = (from: ByteReader) => T
 
+export interface AvroMaker<T> extends ValueMaker<T> {
+  /** Called once for each branch that has no name in its union. Returns what completes its values, if anything. */
+  forBranch?(union: UnionType, index: number): ((value: T) => T) | null
+}
+
 /** `written` is the writer schema, and `wanted` the reader schema. Throws FormatError if they are incompatible. */
-export function avroReader<T>(make: ValueMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
+export function avroReader<T>(make: AvroMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
   return topLevelReader(make, { written, wanted })
 }
 
@@ -67,11 +72,11 @@ export function nestedReader<T>(make: ValueMaker<T>, written: AvroType, wanted: 
 }
 
 class Compiler<T> {
-  readonly #make: ValueMaker<T>
+  readonly #make: AvroMaker<T>
   /** Record readers by writer type, then by reader type. */
   readonly #records = new Map<AvroType, Map<AvroType, { read: Read<T> | null }>>()
 
-  constructor(make: ValueMaker<T>) {
+  constructor(make: AvroMaker<T>) {
     this.#make = make
   }
 
@@ -98,7 +103,7 @@ class Compiler<T> {
   /** A writer branch that does not match the reader type causes an error only when a value of that branch is read. */
   #fromUnion(written: UnionType, wanted: AvroType): Read<T> {
     const readers = written.branches.map((branch, index): Read<T> => {
-      if (written === wanted) return this.#named(this.#branch(branch, written), written.names[index]!)
+      if (written === wanted) return this.#branch(written, index)
       try {
         if (branch.kind === 'record' && hasSeveralRecords(written)) checkRecordIsWanted(branch, wanted)
         return this.read(branch, wanted)
@@ -109,13 +114,11 @@ class Compiler<T> {
     return (from) => oneOf(readers, Number(from.zigzag()))(from)
   }
 
-  #branch(branch: AvroType, { branches }: UnionType): Read<T> {
-    const { bytesBesideText } = this.#make
-    const isBytes = (branch.kind === 'bytes' || branch.kind === 'fixed') && branch.logical === null
-    const isText = (type: AvroType): boolean =>
-      type.kind === 'string' || type.kind === 'enum' || ('logical' in type && type.logical !== null)
-    if (bytesBesideText === undefined || !isBytes || !branches.some(isText)) return this.read(branch, branch)
-    return new Compiler({ ...this.#make, bytes: bytesBesideText }).read(branch, branch)
+  #branch(union: UnionType, index: number): Read<T> {
+    const [branch, name] = [union.branches[index]!, union.names[index]!]
+    const read = this.read(branch, branch)
+    const complete = name === null ? this.#make.forBranch?.(union, index) : null
+    return complete == null ? this.#named(read, name) : (from) => complete(read(from))
   }
 
   #intoUnion(written: AvroType, wanted: UnionType): Read<T> {

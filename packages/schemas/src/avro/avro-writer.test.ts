@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteWriter } from '../byte-writer.ts'
 import type { Input } from '../json-input.ts'
-import { BYTES_FORMS } from '../text/bytes.ts'
+import { BYTES_FORMS, jsonBytesReader } from '../text/bytes.ts'
 import { parseAvro } from './avro-schema.ts'
 import { avroWriter } from './avro-writer.ts'
 
-function hexOf(schema: unknown, value: unknown, input: Input = 'json'): string {
+function hexOf(schema: unknown, value: unknown, input: Input = { bytesOf: jsonBytesReader(undefined) }): string {
   const to = new ByteWriter()
   avroWriter(parseAvro(JSON.stringify(schema)), input)(to, value)
   return to.take().toString('hex')

@@ -8,15 +8,16 @@ import { msOfDate } from '@ottla/base/time'
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { decimalParts, isDecimalInput } from '../connect-types.ts'
-import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
+import { bytesOfInteger, decimalFromText, precisionOf } from '../decimal-text.ts'
 import { float32, hasProperties, type Properties, tagOf, utf8Text } from '../exact-values.ts'
 import { fromJson, type Input, timeFromJson } from '../json-input.ts'
 import { unambiguous, wholeDecimalOf } from '../legacy/prefixed-decimal.ts'
 import { plainValues } from '../plain-values.ts'
+import { isBase64, jsonBytesReader } from '../text/bytes.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import type { StoredTime } from '../value-maker.ts'
-import { rounded } from '../written-number.ts'
+import { parseExact, rounded, withoutScale } from '../written-number.ts'
 import { defaultBytes } from './avro-defaults.ts'
 import { nestedReader } from './avro-reader.ts'
 import type {
@@ -44,8 +45,8 @@ export function avroWriter(type: AvroType, input: Input = 'values', decimalPrefi
   // Confluent's serializers omit the length prefix if the top-level type is `bytes`, with or without a logical type.
   const { logical } = type
   if (logical === null) return (to, value) => to.bytes(bytesFrom(fromJson('bytes', value, input)))
-  if (hasPrefix === false) return (to, value) => to.bytes(decimalBytes(logical, value))
-  return (to, value) => to.bytes(unambiguous(decimalBytes(logical, value)))
+  if (hasPrefix === false) return (to, value) => to.bytes(decimalBytes(logical, withoutScale(value)))
+  return (to, value) => to.bytes(unambiguous(decimalBytes(logical, withoutScale(value))))
 }
 
 class Compiler {
@@ -154,33 +155,79 @@ class Compiler {
 
   #union(type: UnionType): Write {
     const writers = type.branches.map((branch) => this.write(branch))
-    const chooser = branchChooser(type, writers)
-    const input = this.#input
-    const branchOf = input === 'values' ? chooser : withJsonForms(type, { branchOf: chooser, input })
-    const names = type.names.map((name, index) => ({ short: name, full: fullName(type.branches[index]!) }))
-    const hasNames = names.some(({ short }) => short !== null)
-    const write: Write = (to, value) => {
-      const isNamed = hasNames && hasProperties(value)
-      const key = isNamed ? onlyKey(value, input) : null
-      const index = isNamed
-        ? names.findIndex(({ short, full }) => short !== null && key !== null && (short === key || full === key))
-        : branchOf(value)
-      if (index < 0) throw wrongType(isNamed ? `one of ${choices(type)}` : unionText(type), value)
-      to.zigzag(index)
-      writers[index]!(to, isNamed ? value[key!] : value)
-    }
-    const [only, ...others] = type.branches.flatMap(({ kind }, index) => (kind === 'null' ? [] : [index]))
-    if (only === undefined || others.length > 0) return write
-    // An optional value has only one possible branch, so it needs no test unless it turns out not to match.
-    return (to, value) => {
-      if (value === null || value === undefined) return write(to, value)
+    const branchOf = branchChooser(type, this.#input)
+    const nameOf = nameFinder(type, this.#input)
+    const hasNames = type.names.some((name) => name !== null)
+    const only = onlyBranch(type)
+    return (to, given) => {
+      const named = nameOf(given)
+      const value = named === null ? given : named.value
+      if (named === null && hasNames && hasProperties(value)) throw wrongType(`one of ${choices(type)}`, value)
+      // An optional value has only one possible branch, so it needs no test unless it turns out not to match.
+      const index = named?.index ?? (only >= 0 && value !== null && value !== undefined ? only : branchOf(value))
+      if (index < 0) throw wrongType(unionText(type), value)
       try {
-        to.zigzag(only)
-        writers[only]!(to, value)
+        to.zigzag(index)
+        writers[index]!(to, value)
       } catch (error) {
-        throw branchOf(value) < 0 ? wrongType(unionText(type), value) : error
+        throw named === null && index === only && branchOf(value) < 0 ? wrongType(unionText(type), value) : error
       }
     }
+  }
+}
+
+/**
+ * For `AvroMaker.forBranch`: wraps a value's JSON in the name of its branch, as Avro's own JSON does, if the encoder
+ * would otherwise choose another branch.
+ */
+export function jsonInBranch(union: UnionType, index: number): ((json: string) => string) | null {
+  const branch = union.branches[index]!
+  if (onlyBranch(union) >= 0 || branch.kind === 'null' || branch.kind === 'array') return null
+  const input = { bytesOf: jsonBytesReader(undefined) }
+  const [branchOf, nameOf] = [branchChooser(union, input), nameFinder(union, input)]
+  const isChosen = (value: unknown): boolean => {
+    try {
+      return nameOf(value) === null && branchOf(value) === index
+    } catch {
+      return false
+    }
+  }
+  return (json) => (isChosen(parseExact(json)) ? json : `{"${typeName(branch)}":${json}}`)
+}
+
+/** The index of the only branch besides null, or −1. */
+function onlyBranch({ branches }: UnionType): number {
+  const [only = -1, other] = branches.flatMap(({ kind }, index) => (kind === 'null' ? [] : [index]))
+  return other === undefined ? only : -1
+}
+
+/**
+ * Returns a function that unwraps a value from the name of its branch, and returns null for any other value. In JSON,
+ * each branch has a name, and `base64` stands for that of bytes.
+ */
+function nameFinder(union: UnionType, input: Input): (value: unknown) => { index: number; value: unknown } | null {
+  const { branches, names } = union
+  const indexes = new Map<string, number>()
+  const hasNames = names.some((name) => name !== null)
+  for (const [index, branch] of [...branches.entries()].reverse()) {
+    if (input !== 'values' && branch.kind !== 'null') indexes.set(typeName(branch), index)
+    if (names[index] !== null) indexes.set(typeName(branch), index).set(names[index]!, index)
+  }
+  const bare = hasNames ? undefined : branches.find(({ kind }) => kind === 'map' || kind === 'record')
+  const isField = (key: string): boolean =>
+    bare?.kind === 'record' ? bare.fields.some(({ name }) => name === key) : bare !== undefined
+  const isOptional = onlyBranch(union) >= 0
+  const hasBytes = branches.some((one) => (one.kind === 'bytes' || one.kind === 'fixed') && one.logical === null)
+  const branchOf = input !== 'values' && hasBytes && !isField('base64') ? branchChooser(union, 'values') : null
+  return (value) => {
+    if (indexes.size === 0 || !hasProperties(value)) return null
+    if (branchOf !== null && isBase64(value)) {
+      const bytes = fromJson('bytes', value, input)
+      return branchOf(bytes) < 0 ? null : { index: branchOf(bytes), value: bytes }
+    }
+    const key = onlyKey(value, { ignoresNulls: hasNames && input !== 'values' })
+    const index = key === null || (isOptional && isField(key)) ? undefined : indexes.get(key)
+    return index === undefined ? null : { index, value: value[key!] }
   }
 }
 
@@ -188,47 +235,40 @@ class Compiler {
  * Returns the index of the branch for a value, or −1. A branch that round-trips the value unchanged is preferred to one
  * that converts it.
  */
-function branchChooser({ branches }: UnionType, writers: readonly Write[]): (value: unknown) => number {
+function branchChooser({ branches }: UnionType, input: Input): (value: unknown) => number {
   const tests = branches.map((branch, index) => ({ branch, index, fits: testOf(branch) }))
   const hasChoice = branches.filter(({ kind }) => kind !== 'null').length > 1
   const unchanged = tests.map(({ branch, index, fits }) => {
-    const comesBack = hasChoice ? roundTripTest(branch, writers[index]!) : null
+    const comesBack = hasChoice ? roundTripTest(branch) : null
     return { branch, index, fits: comesBack === null ? fits : (value: unknown) => fits(value) && comesBack(value) }
   })
   // A double or decimal branch is preferred to a float, because it preserves the full precision of a number.
   const order = [unchanged, tests].flatMap((some) => {
     return some.toSorted((a, b) => Number(a.branch.kind === 'float') - Number(b.branch.kind === 'float'))
   })
-  return (value) => order.find(({ fits }) => fits(value))?.index ?? -1
+  const asItIs = (value: unknown): number | undefined => order.find(({ fits }) => fits(value))?.index
+  if (input === 'values') return (value) => asItIs(value) ?? -1
+  // A JSON form, such as a string for bytes, selects a branch only if no branch takes the value as it is.
+  const forms = order.slice(tests.length)
+  return (value) =>
+    asItIs(withoutScale(value)) ?? forms.find(({ branch, fits }) => fits(jsonValue(branch, value, input)))?.index ?? -1
 }
 
-function jsonValue(type: AvroType, value: unknown, input: Input): unknown {
+function jsonValue(type: AvroType, given: unknown, input: Input): unknown {
   const logical = 'logical' in type ? type.logical : null
-  if (logical === null) return fromJson(type.kind, value, input)
+  if (logical === null) return fromJson(type.kind, given, input)
+  const value = withoutScale(given)
   return logical.as === 'time' ? timeFromJson(logical.time, value, input) : value
-}
-
-/** A JSON form, such as text for bytes, selects a branch only if no branch takes the value as it is. */
-function withJsonForms(
-  { branches }: UnionType,
-  { branchOf, input }: { branchOf: (value: unknown) => number; input: Input },
-): (value: unknown) => number {
-  const tests = branches.map((branch) => ({ branch, kind: branch.kind, fits: testOf(branch) }))
-  // A double is preferred to a float, as in `branchChooser`.
-  const order = tests.toSorted((a, b) => Number(a.kind === 'float') - Number(b.kind === 'float'))
-  return (value) => {
-    const index = branchOf(value)
-    return index >= 0 ? index : tests.indexOf(order.find(({ branch, fits }) => fits(jsonValue(branch, value, input)))!)
-  }
 }
 
 /**
  * Returns a test of whether a matching value round-trips unchanged, or null if the type never converts values. The
  * values of logical types are strings or Dates.
  */
-function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boolean) | null {
+function roundTripTest(type: AvroType): ((value: unknown) => boolean) | null {
   if (type.kind === 'float') return (value) => Math.fround(value as number) === value
   if (!('logical' in type) || type.logical === null) return null
+  const write = type.kind === 'fixed' ? fixedWriter(type) : primitiveWriter(type)
   const read = nestedReader(plainValues('bigint'), type)
   const to = new ByteWriter()
   return (value) => {
@@ -259,14 +299,14 @@ function decimalRecord(value: unknown): Properties {
   return { scale, value: bytesOfInteger(unscaled) }
 }
 
-function fullName(type: AvroType): string | null {
-  return type.kind === 'record' ? type.name : null
+function typeName(type: AvroType): string {
+  return 'name' in type ? type.name : type.kind
 }
 
 /** In the JSON of `ottla sql`, the other branches of a union are present, and null. */
-function onlyKey(value: Properties, input: Input): string | null {
+function onlyKey(value: Properties, { ignoresNulls }: { ignoresNulls: boolean }): string | null {
   const keys = Object.keys(value)
-  const [key, ...others] = input === 'values' || keys.length === 1 ? keys : keys.filter((one) => value[one] !== null)
+  const [key, ...others] = !ignoresNulls || keys.length === 1 ? keys : keys.filter((one) => value[one] !== null)
   return key === undefined || others.length > 0 ? null : key
 }
 
@@ -275,7 +315,7 @@ function choices({ names }: UnionType): string {
 }
 
 function unionText({ branches }: UnionType): string {
-  return branches.map((branch) => ('name' in branch ? branch.name : branch.kind)).join(' or ')
+  return branches.map(typeName).join(' or ')
 }
 
 /** A shallow check of whether a value may be of this type. */
@@ -443,7 +483,7 @@ function decimalBytes(logical: Logical, value: unknown): Buffer {
   }
   const { scale, precision } = logical
   const unscaled = decimalFromText(String(value), scale)
-  if (String(unscaled).replace('-', '').length > precision) throw wrongType(`a number of ${precision} digits`, value)
+  if (precisionOf(unscaled) > precision) throw wrongType(`a number of ${precision} digits`, value)
   return bytesOfInteger(unscaled)
 }
 

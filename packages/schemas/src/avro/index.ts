@@ -2,4 +2,4 @@
 export { AvroKind } from './avro-kind.ts'
 export { avroReader } from './avro-reader.ts'
 export { type AvroType, parseAvro } from './avro-schema.ts'
-export { avroWriter } from './avro-writer.ts'
+export { avroWriter, jsonInBranch } from './avro-writer.ts'

@@ -5,6 +5,7 @@ export {
   bytesText,
   floatJson,
   HEX_BYTES,
+  hexJson,
   listJson,
   numberJson,
   objectJson,

@@ -51,7 +51,12 @@ export function numberJson(value: number): string {
 export function floatJson(value: number): string {
   for (let digits = 6; digits < 10; digits++) {
     const short = Number(value.toPrecision(digits))
-    if (Math.fround(short) === value) return numberJson(short)
+    if (Object.is(Math.fround(short), value)) return numberJson(short)
   }
   return numberJson(value)
+}
+
+/** The notation of a bytes field, which the encoders read back. */
+export function hexJson(bytes: Buffer): string {
+  return bytes.length === 0 ? '""' : `"0x${bytes.toString('hex')}"`
 }

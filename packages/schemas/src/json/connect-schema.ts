@@ -117,7 +117,7 @@ export function storedValue(schema: ConnectSchema, value: unknown, input: Input)
 
 function storedDecimal({ name, parameters, isNumeric }: ConnectSchema, given: unknown, input: Input): unknown {
   // `ottla consume --decode` prints a decimal as a number, so a string in its output is base64.
-  if (input === 'json' && typeof given === 'string') return given
+  if (input !== 'values' && typeof given === 'string') return given
   const value = isRawJSON(given) ? given.rawJSON : given
   if (!isDecimalInput(value) || (isNumeric === true && typeof given !== 'string' && typeof given !== 'bigint'))
     return given

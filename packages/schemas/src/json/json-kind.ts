@@ -48,7 +48,7 @@ export class JsonKind implements SchemaKind {
 
   writer(schema: RegisteredSchema): SchemaWriter {
     const validator = new JsonValidator(schema)
-    const { input = 'values', connectTypes = input === 'json' } = this.#options
+    const { input = 'values', connectTypes = input !== 'values' } = this.#options
     const connect = connectTypes ? connectSchemaOf(schema.text) : null
     const encode = (value: unknown): Buffer => {
       const text = stringifyExactly(connect === null ? value : storedValue(connect, value, input))

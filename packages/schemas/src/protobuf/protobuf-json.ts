@@ -5,8 +5,9 @@
 import { getOrInsert } from '@ottla/base'
 import protobuf, { type Field } from 'protobufjs'
 import { hasProperties, type Properties } from '../exact-values.ts'
-import type { Input } from '../json-input.ts'
+import type { JsonInput } from '../json-input.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
+import { type BytesOf, isBase64 } from '../text/bytes.ts'
 import { ValueError, wrongType } from '../value-error.ts'
 import { rounded, WrittenNumber } from '../written-number.ts'
 import { fieldNames } from './field-names.ts'
@@ -14,13 +15,10 @@ import { isMapEntry } from './protobuf-reader.ts'
 import { namedMessage, parseProtobuf } from './protobuf-schema.ts'
 import { MessageWriter, part } from './protobuf-writer.ts'
 
-export { base64Bytes } from '../text/bytes.ts'
-
 export interface ProtobufJsonOptions {
   /** Null for the first message. */
   readonly message: string | null
-  /** Converts the string in a bytes field. Protobuf's JSON has base64 there, and that of `consume --decode` text. */
-  readonly bytesOf: (text: string) => unknown
+  readonly bytesOf: BytesOf
 }
 
 const GOOGLE = '.google.protobuf.'
@@ -43,32 +41,55 @@ export function protobufJsonReader(
 
 /**
  * Encodes both kinds of JSON that describe a message: what `consume --decode` prints, and what Protobuf's libraries
- * write. The second is tried if a value is not of the first. A part that has another meaning in each kind is then
- * rejected: a string in a bytes field, and an object that could spell out the fields of a Struct or a Value.
+ * write. The second is tried if a value is not of the first. An object that could spell out the fields of a Struct or a
+ * Value has another meaning in each kind, and is then rejected.
  */
-export function jsonWriter(type: protobuf.Type, input: Input): (value: unknown) => Uint8Array {
+export function jsonWriter(type: protobuf.Type, input: JsonInput): (value: unknown) => Uint8Array {
   const writer = new MessageWriter(input)
-  let doubt: string | null = null
-  const reader = new JsonReader(
-    (text) => {
-      if (text !== '') doubt = 'the string in a bytes field may be text or base64. Write {"base64": "…"}'
-      return text
-    },
-    (key) => {
-      doubt = `"${key}" may be a key of your object, or a field of Protobuf's Struct or Value. Write the record as consume --decode prints it`
-    },
-  )
+  let ownField: string | null = null
+  const reader = new JsonReader(input.bytesOf, (key) => {
+    ownField = key
+  })
+  if (input.isProtoJson === true) return (value) => writer.write(type, reader.message(type, value, 0))
   return (value) => {
     try {
       return writer.write(type, value)
     } catch {
-      doubt = null
+      ownField = null
       const bytes = writer.write(type, reader.message(type, value, 0))
-      if (doubt === null) return bytes
+      if (ownField === null) return bytes
       throw new ValueError(
-        `${doubt}, or send it with ottla produce --protobuf-json, or with protobufJson=true over HTTP`,
+        `"${ownField}" may be a key of your object, or a field of Protobuf's Struct or Value. Write the record as consume --decode prints it, or use ${input.optionNames?.protobufJson}`,
       )
     }
+  }
+}
+
+/** Encodes a file's first message, which the user has not chosen. It rejects a value that another one fits. */
+export function firstMessageWriter(
+  messages: readonly protobuf.Type[],
+  input: JsonInput,
+): (value: unknown) => Uint8Array {
+  const [first, ...others] = messages.map((type) => ({
+    name: type.fullName.slice(1),
+    fields: fieldsByName(type),
+    write: jsonWriter(type, input),
+  }))
+  const fits = ({ fields, write }: (typeof others)[number], value: unknown): boolean => {
+    // Comparing names avoids the cost of an exception for most messages.
+    const isKnown = ([key, member]: [string, unknown]) => member === null || fields.has(key) || /^[@[]/.test(key)
+    try {
+      return isObject(value) && Object.entries(value).every(isKnown) && write(value) !== undefined
+    } catch {
+      return false
+    }
+  }
+  return (value) => {
+    const fitting = others.filter((other) => fits(other, value))
+    if (fitting.length === 0) return first!.write(value)
+    const names = [...(fits(first!, value) ? [first!] : []), ...fitting].map(({ name }) => name)
+    const which = names.length === 1 ? `only ${names[0]}, which is not the first message` : names.join(' and ')
+    throw new ValueError(`it fits ${which}. Choose its message with ${input.optionNames?.message}`)
   }
 }
 
@@ -82,12 +103,13 @@ class JsonReader {
   readonly #fields = new Map<protobuf.Type, ReadonlyMap<string, Field>>()
   /** protobufjs recomputes a full name on each access. */
   readonly #fullNames = new Map<protobuf.Type, string>()
-  readonly #writer = new MessageWriter('json')
+  readonly #writer: MessageWriter
 
   /** `onOwnField` is called for a Struct or a Value whose only key is the name of one of its own fields. */
   constructor(bytesOf: ProtobufJsonOptions['bytesOf'], onOwnField: (key: string) => void = () => {}) {
     this.#bytesOf = bytesOf
     this.#onOwnField = onOwnField
+    this.#writer = new MessageWriter({ bytesOf })
   }
 
   message(type: protobuf.Type, value: unknown, depth: number): unknown {
@@ -138,7 +160,9 @@ class JsonReader {
     if (name === 'Value') return dynamicValue(value, depth)
     if (value === null) return undefined
     if (isWrapper(type))
-      return isObject(value) ? undefined : { value: this.#single(type.fields['value']!, value, depth) }
+      return isObject(value) && !isBase64(value)
+        ? undefined
+        : { value: this.#single(type.fields['value']!, value, depth) }
     if (name === 'Struct' && isObject(value)) return dynamicValue(value, depth)['structValue']
     if (name === 'ListValue' && Array.isArray(value)) return dynamicValue(value, depth)['listValue']
     if (name === 'Any' && isObject(value) && '@type' in value) return this.#any(type, value, depth)

@@ -7,10 +7,10 @@ import type { Input } from '../json-input.ts'
 import { plainValuesOf } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
-import { jsonWriter } from './protobuf-json.ts'
+import { firstMessageWriter, jsonWriter } from './protobuf-json.ts'
 import { type Check, resolutionCheck } from './protobuf-match.ts'
 import { isMapEntry, MessageReader } from './protobuf-reader.ts'
-import { type NamedMessage, namedMessage, parseProtobuf, readMessageType } from './protobuf-schema.ts'
+import { namedMessage, parseProtobuf, readMessageType } from './protobuf-schema.ts'
 import { MessageWriter } from './protobuf-writer.ts'
 
 export class ProtobufKind implements SchemaKind {
@@ -25,18 +25,26 @@ export class ProtobufKind implements SchemaKind {
     this.#input = input
     this.#message = message
     this.#reader = new MessageReader(plainValuesOf(options), { names: fieldNames, showsEmpty: true, connectTypes })
-    this.#wanted = wanted === null ? null : this.#own(wanted).type
+    this.#wanted = wanted === null ? null : namedMessage(parseProtobuf(wanted.text, wanted.references), message).type
   }
 
   writer(schema: RegisteredSchema): SchemaWriter {
-    const { type, messageIndexes } = this.#own(schema)
-    const writer = new MessageWriter('values')
+    const parsed = parseProtobuf(schema.text, schema.references)
+    const { type, messageIndexes } = namedMessage(parsed, this.#message)
     return {
       recordName: type.fullName.replace(/^\./, ''),
       messageIndexes: encodeIndexes(messageIndexes),
       indexesDependOnText: isNestedInTypeWithMap(type),
-      encode: this.#input === 'values' ? (value) => writer.write(type, value) : jsonWriter(type, this.#input),
+      encode: this.#encoderOf(type, parsed.messages),
     }
+  }
+
+  #encoderOf(type: protobuf.Type, messages: readonly protobuf.Type[]): SchemaWriter['encode'] {
+    const input = this.#input
+    if (input !== 'values')
+      return this.#message === null ? firstMessageWriter(messages, input) : jsonWriter(type, input)
+    const writer = new MessageWriter(input)
+    return (value) => writer.write(type, value)
   }
 
   reader(written: RegisteredSchema): Decode {
@@ -54,10 +62,6 @@ export class ProtobufKind implements SchemaKind {
       if (wanted !== null) getOrInsert(checks, type, () => resolutionCheck(type, wanted))(bytes)
       return this.#reader.read(wanted ?? type, bytes)
     }
-  }
-
-  #own({ text, references }: RegisteredSchema): NamedMessage {
-    return namedMessage(parseProtobuf(text, references), this.#message)
   }
 }
 

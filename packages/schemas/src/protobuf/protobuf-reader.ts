@@ -2,6 +2,7 @@
 import { isBytes } from '@ottla/base'
 import protobuf, { type Field, type Message } from 'protobufjs'
 import { variableDecimal } from '../connect-types.ts'
+import { integerFromBytes, precisionOf } from '../decimal-text.ts'
 import { jsonNameAccessors } from '../legacy/field-names.ts'
 import type { ValueMaker } from '../value-maker.ts'
 import { fieldNames, type NameStyle } from './field-names.ts'
@@ -12,14 +13,22 @@ export interface MessageStyle {
   readonly showsEmpty: boolean
   /** Whether the decimals of Kafka Connect and Debezium are converted. Default: true. */
   readonly connectTypes?: boolean
+  /** Whether the fields that the schema lacks are included, as the bytes of the member `UNKNOWN_FIELDS`. */
+  readonly showsUnknown?: boolean
+  /** Whether a decimal is `{ value, precision }` if its stored precision is not the number of its digits. */
+  readonly showsPrecision?: boolean
 }
+
+export const UNKNOWN_FIELDS = '@unknown'
 
 type Stored = Readonly<Record<string, unknown>>
 
 const NANOS_PER_SECOND = 1_000_000_000n
 
-export function decodeMessage(type: protobuf.Type, bytes: Buffer): Message {
-  return type.decode(new WireReader(bytes))
+export function decodeMessage(type: protobuf.Type, bytes: Buffer, keepsUnknown = false): Message {
+  const reader = new WireReader(bytes)
+  reader.discardUnknown = !keepsUnknown
+  return type.decode(reader)
 }
 
 class WireReader extends protobuf.BufferReader {
@@ -52,7 +61,7 @@ export class MessageReader<T> {
   }
 
   read(type: protobuf.Type, body: Buffer): T {
-    return this.#message(type, decodeMessage(type, body))
+    return this.#message(type, decodeMessage(type, body, this.#style.showsUnknown))
   }
 
   /** Returns a function like `read` that converts only some of the message's own fields. */
@@ -90,16 +99,30 @@ export class MessageReader<T> {
         names.push(name)
         values.push(read(value))
       }
+      if (stored['$unknowns'] !== undefined) {
+        names.push(UNKNOWN_FIELDS)
+        values.push(this.#make.bytes(Buffer.concat(stored['$unknowns'] as Uint8Array[])))
+      }
       const message = this.#make.map(names, values)
       return accessors === null ? message : Object.defineProperties(message, accessors)
     }
-    return this.#logicalReader(type) ?? readFields
+    const logical = this.#logicalReader(type)
+    return logical === null
+      ? readFields
+      : (stored) => (stored['$unknowns'] === undefined ? logical : readFields)(stored)
   }
 
   #logicalReader(type: protobuf.Type): ((stored: Stored) => T) | null {
     if (type.fullName === '.google.protobuf.Timestamp') return (stored) => this.#timestamp(stored)
     if (this.#style.connectTypes === false || !isDecimalMessage(type)) return null
-    return ({ value, scale }) => variableDecimal(this.#make, Buffer.from(value as Uint8Array), Number(scale))
+    const make = this.#make
+    return ({ value, scale, precision }) => {
+      const bytes = Buffer.from(value as Uint8Array)
+      const decimal = variableDecimal(make, bytes, Number(scale))
+      const isImplied = () => precision === undefined || precision === precisionOf(integerFromBytes(bytes))
+      if (this.#style.showsPrecision !== true || isImplied()) return decimal
+      return make.map(['value', 'precision'], [decimal, make.integer(Number(precision), 32)])
+    }
   }
 
   #forField(names: readonly (string | undefined)[]): MessageReader<T> {

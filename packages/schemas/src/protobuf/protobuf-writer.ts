@@ -6,15 +6,16 @@ import { getOrInsert, isBytes, nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
 import protobuf, { type Field } from 'protobufjs'
 import { decimalParts, isDecimalInput } from '../connect-types.ts'
-import { bytesOfInteger } from '../decimal-text.ts'
+import { bytesOfInteger, precisionOf } from '../decimal-text.ts'
+import { HEX_BYTES } from '../display/json-values.ts'
 import { float32, hasProperties, isInstance, type Properties, utf8Text } from '../exact-values.ts'
 import { fromJson, type Input } from '../json-input.ts'
 import { isOverridden, renamedFields } from '../legacy/field-names.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
-import { rounded } from '../written-number.ts'
+import { rounded, withoutScale } from '../written-number.ts'
 import { fieldNames } from './field-names.ts'
-import { isDecimalMessage, isMapEntry } from './protobuf-reader.ts'
+import { isDecimalMessage, isMapEntry, UNKNOWN_FIELDS } from './protobuf-reader.ts'
 import { isClosed } from './protobuf-schema.ts'
 
 const NANOS_PER_MS = 1_000_000n
@@ -56,11 +57,23 @@ export class MessageWriter {
     if (!hasProperties(value) && this.#namesOf(type).isTimestamp) return timestamp(value)
     if (isDecimalInput(value) && isDecimalMessage(type)) return decimal(type, value)
     if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
+    if (
+      ['number', 'bigint'].includes(typeof rounded(value['value'])) &&
+      !('scale' in value) &&
+      isDecimalMessage(type)
+    ) {
+      const { value: number, ...others } = value
+      return this.#message(type, { ...decimal(type, number), ...others }, depth)
+    }
     const names = this.#namesOf(type)
     // Without a prototype, protobufjs cannot mistake an inherited `constructor` for a field.
     const stored: Record<string, unknown> = Object.create(null)
     for (const [name, given] of [...Object.entries(value), ...gettersOf(names, value)]) {
       if (given === undefined || given === null) continue
+      if (name === UNKNOWN_FIELDS && this.#input !== 'values') {
+        stored['$unknowns'] = [part(name, () => unknownFields(type, given))]
+        continue
+      }
       const field = names.fields.get(name)
       if (isOverridden(value, name, names.otherNames.get(name))) continue
       if (field === undefined) throw unknownField(name, { type, names })
@@ -103,15 +116,40 @@ export class MessageWriter {
 
   #single({ type, resolvedType }: Field, value: unknown, depth: number): unknown {
     if (resolvedType instanceof protobuf.Type) return this.#message(resolvedType, value, depth)
-    if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, value)
+    if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, withoutScale(value))
     return scalar(type, fromJson(type, value, this.#input))
   }
 }
 
 function decimal(type: protobuf.Type, value: unknown): Properties {
   const { unscaled, scale } = decimalParts(value)
-  const precision = 'precision' in type.fields ? { precision: String(unscaled).replace('-', '').length } : {}
+  const precision = 'precision' in type.fields ? { precision: precisionOf(unscaled) } : {}
   return { value: bytesOfInteger(unscaled), scale, ...precision }
+}
+
+/** They follow the known fields, so one with the number of a known field would replace its value. */
+function unknownFields({ name, fieldsById }: protobuf.Type, hex: unknown): Buffer {
+  if (typeof hex !== 'string' || !HEX_BYTES.test(hex)) throw wrongType('bytes like "0x0801"', hex)
+  const bytes = Buffer.from(hex.slice(2), 'hex')
+  for (const reader = protobuf.Reader.create(bytes); reader.pos < reader.len;) {
+    const id = skipField(reader)
+    const field = fieldsById[id]
+    // A number that a closed enum lacks is an unknown field too.
+    if (field !== undefined && !(field.resolvedType instanceof protobuf.Enum && isClosed(field.resolvedType)))
+      throw new ValueError(`${name} has a field with the number ${id}. Set ${field.name} instead`)
+  }
+  return bytes
+}
+
+/** Returns the field's number. */
+function skipField(reader: protobuf.Reader): number {
+  try {
+    const tag = reader.uint32()
+    reader.skipType(tag & 7, 0, tag >>> 3)
+    return tag >>> 3
+  } catch {
+    throw new ValueError('the bytes are not Protobuf fields')
+  }
 }
 
 function namesOf(type: protobuf.Type): Names {

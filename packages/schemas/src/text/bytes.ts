@@ -1,5 +1,6 @@
 /** The ways in which text can stand for bytes. */
-import { bytesText, HEX_BYTES } from '../display/json-values.ts'
+import { isObject } from '@ottla/base'
+import { HEX_BYTES } from '../display/json-values.ts'
 import { utf8Text } from '../exact-values.ts'
 import { ValueError, wrongType } from '../value-error.ts'
 
@@ -18,12 +19,8 @@ const NEEDED_ESCAPE = /\\x(?:[0189A-F][\dA-F]|22|27|5C|7F)/g
 const ANY_ESCAPE = /\\x([\dA-F]{2})/gi
 const UNESCAPED = /^[ !#-&(-[\]-~]*$/
 const OCTAL_ESCAPE = /\\(\\|[0-3][0-7]{2})/g
-/** With the padding that encoders write. */
-const BASE64 = /^(?=.)[\w+/-]*([AQgw]==|[AEIMQUYcgkosw048]=)?$/
 /** The lengths at which the encoders of MIME, PEM and databases wrap their lines. */
 const LINE_LENGTHS = [60, 64, 76]
-/** The encoders for URLs write no padding. Every other short word would fit that, so this needs a length and both cases. */
-const UNPADDED = /^(?=.*[a-z])(?=.*[A-Z])(?=.{16})[\w+/-]+$/
 
 export const BYTES_FORMS: Readonly<Record<BytesForm, BytesOf>> = {
   raw: (text) => Buffer.from(utf8Text(text)),
@@ -33,35 +30,24 @@ export const BYTES_FORMS: Readonly<Record<BytesForm, BytesOf>> = {
   octal: octalBytes,
 }
 
-/** Reads what `ottla consume --decode` prints: `0x01ff`, or else text. */
-export function shownBytes(text: string): Buffer {
-  return HEX_BYTES.test(text) ? hexBytes(text) : BYTES_FORMS.raw(text)
-}
-
 /**
- * Like `shownBytes`, but throws ValueError for a text that is also valid in another form. `base64Option` is the option
- * that the error names for base64.
+ * Returns the reader of the strings in the bytes fields of JSON. Without a form, they are written as the decoders print
+ * them, and `advice` ends the error for any other.
  */
-export function strictBytes(text: string, base64Option: string): Buffer {
-  const form = HEX_BYTES.test(text) ? null : otherForm(text)
-  if (form === null) return shownBytes(text)
-  const forms = form === 'hex' && isBase64(text) ? [form, 'base64'] : [form]
-  const options = forms.map((one) => (one === 'base64' ? base64Option : `--bytes ${one}`))
-  throw new ValueError(
-    `the string in a bytes field may be text, or bytes in the form ${forms.join(' or ')}. Add --bytes raw or ${options.join(' or ')}`,
-  )
+export function jsonBytesReader(form: BytesForm | undefined, advice = ''): BytesOf {
+  return (text) => {
+    const isPrinted = HEX_BYTES.test(text)
+    if (form === 'base64' && isPrinted)
+      throw new ValueError('the string looks like hex, but bytes are to be base64. If it is, write {"base64": "…"}')
+    if (form !== undefined) return BYTES_FORMS[form](text)
+    if (isPrinted || text === '') return hexBytes(text)
+    throw new ValueError(`${wrongType('bytes like "0x01ff" or {"base64": "…"}', text).reason}${advice}`)
+  }
 }
 
-/** Returns the text of bytes that `strictBytes` reads back. */
-export function unambiguousText(bytes: Buffer): string {
-  const text = bytesText(bytes)
-  return otherForm(text) === null ? text : `0x${bytes.toString('hex')}`
-}
-
-function otherForm(text: string): BytesForm | null {
-  if (text.length % 2 === 0 && /^([\da-f]+|[\dA-F]+)$/.test(text)) return 'hex'
-  if (isBase64(text)) return 'base64'
-  return exportedForm(text) ?? (text.includes('\\') && isOctal(text) ? 'octal' : null)
+/** Whether the parsed JSON is `{"base64": "…"}`. */
+export function isBase64(value: unknown): value is { readonly base64: string } {
+  return isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1
 }
 
 /**
@@ -74,9 +60,9 @@ export function exportedForm(text: string): 'hex' | 'escaped' | null {
   return UNESCAPED.test(text.replace(NEEDED_ESCAPE, '')) || text.replace(ANY_ESCAPE, '') === '' ? 'escaped' : null
 }
 
-/** Takes DuckDB's text of a BLOB. If that has another reading, escapes every byte, which means the same to DuckDB. */
+/** Takes DuckDB's text of a BLOB. Unless that has only this reading, escapes every byte, which means the same to DuckDB. */
 export function unambiguousBlob(text: string): string {
-  if (!HEX_BYTES.test(text) && (otherForm(text) ?? 'escaped') === 'escaped') return text
+  if (exportedForm(text) === 'escaped') return text
   return escapedBytes(text).toString('hex').toUpperCase().replaceAll(/../g, '\\x$&')
 }
 
@@ -93,11 +79,6 @@ export function base64Bytes(given: string): Buffer {
   return Buffer.from(text, 'base64')
 }
 
-function isBase64(given: string): boolean {
-  const text = UNPADDED.test(given) ? given.padEnd(Math.ceil(given.length / 4) * 4, '=') : unwrapped(given)
-  return text.length % 4 === 0 && BASE64.test(text)
-}
-
 /** Joins the lines of base64. A single line with a line break counts only if it is padded, because words end so too. */
 function unwrapped(text: string): string {
   if (!text.includes('\n')) return text
@@ -107,12 +88,8 @@ function unwrapped(text: string): string {
   return isWrapped ? lines.join('') : text
 }
 
-function isOctal(text: string): boolean {
-  return /^[ -[\]-~]*$/.test(text.replace(OCTAL_ESCAPE, ''))
-}
-
 function octalBytes(text: string): Buffer {
-  if (!isOctal(text)) throw wrongType(String.raw`ASCII with escapes like \377`, text)
+  if (/[^ -[\]-~]/.test(text.replace(OCTAL_ESCAPE, ''))) throw wrongType(String.raw`ASCII with escapes like \377`, text)
   const unescaped = (_: string, code: string) => (code === '\\' ? code : String.fromCharCode(Number.parseInt(code, 8)))
   return Buffer.from(text.replace(OCTAL_ESCAPE, unescaped), 'latin1')
 }

@@ -1,14 +1,6 @@
 /** Converts text to the values of a schema's fields. */
-export {
-  BYTES_FORMS,
-  type BytesForm,
-  type BytesOf,
-  shownBytes,
-  strictBytes,
-  unambiguousBlob,
-  unambiguousText,
-} from './bytes.ts'
+export { type BytesForm, jsonBytesReader, unambiguousBlob } from './bytes.ts'
 export { TextError } from './text-error.ts'
 export { type Destination, type TextOptions, TextReader, type TextType } from './text-reader.ts'
-export { numberTimes, type TimeOf } from './time-numbers.ts'
+export { numberTimes } from './time-numbers.ts'
 export { type DateFormat, TimeReader } from './times.ts'

@@ -13,7 +13,7 @@ import { type TimeOptions, TimeReader } from './times.ts'
 
 export interface TextOptions extends TimeOptions {
   readonly decimal?: DecimalMark | undefined
-  /** By default, the forms that PostgreSQL and DuckDB export are decoded, and other text is left to the encoder. */
+  /** By default, the forms that PostgreSQL and DuckDB export are decoded, and the encoder takes `0x01ff`. */
   readonly bytes?: BytesForm | undefined
 }
 

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { timeFromJson } from '../json-input.ts'
 import type { StoredTime } from '../value-maker.ts'
-import { shownBytes } from './bytes.ts'
 import { numberTimes } from './time-numbers.ts'
 import type { DateFormat } from './times.ts'
 
@@ -13,7 +12,7 @@ const DATE: StoredTime = { of: 'date', digits: 0 }
 const SECONDS = 1_709_251_200
 
 const read = (value: unknown, time: StoredTime, format?: DateFormat): unknown =>
-  timeFromJson(time, value, { bytesOf: shownBytes, timeOf: numberTimes(format) })
+  timeFromJson(time, value, { bytesOf: Buffer.from, timeOf: numberTimes(format, '--date-format') })
 
 test('a number in the wrong unit is rejected, and the option that the error names gives its time', () => {
   const cases: readonly (readonly [unknown, StoredTime, DateFormat, string])[] = [

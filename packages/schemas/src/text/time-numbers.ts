@@ -16,10 +16,10 @@ const YEAR_10000_MS = 253_402_300_800_000
 
 /**
  * Without a Unix format, a number has the unit of its field. It is rejected if it is then near 1970-01-01 or beyond the
- * year 9999, while another unit gives it a usual date.
+ * year 9999, while another unit gives it a usual date. `option` sets the format, if the user can.
  */
-export function numberTimes(dateFormat: DateFormat | undefined): TimeOf {
-  if (!isUnixFormat(dateFormat)) return checkUnit
+export function numberTimes(dateFormat: DateFormat | undefined, option?: string): TimeOf {
+  if (!isUnixFormat(dateFormat)) return (digits, time) => checkUnit(digits, time, option)
   const times = new TimeReader({ dateFormat })
   return (digits, { of }) => {
     try {
@@ -31,7 +31,7 @@ export function numberTimes(dateFormat: DateFormat | undefined): TimeOf {
   }
 }
 
-function checkUnit(digits: string, time: StoredTime): null {
+function checkUnit(digits: string, time: StoredTime, option: string | undefined): null {
   const size = Math.abs(Number(digits))
   const ownMs = time.of === 'date' ? size * DAY_MS : size * 10 ** (3 - time.digits)
   const isNearEpoch = ownMs < NEAR_EPOCH_MS && time.of !== 'date'
@@ -43,9 +43,11 @@ function checkUnit(digits: string, time: StoredTime): null {
   })
   if (other === undefined) return null
   const own = formats.find((format) => UNIX_DIGITS[format] === time.digits)
-  const otherwise = time.of === 'date' ? 'write the date as text' : `add --date-format ${own}`
+  const otherwise = time.of === 'date' ? 'write the date as text' : `add ${option} ${own}`
   const date = timeText(BigInt(Math.trunc(Number(digits))), time).replace(/T.*/, '')
-  throw new ValueError(
-    `${digits} is ${date} in the unit of its field. If it is a Unix time in another unit, add --date-format ${other}. Otherwise, ${otherwise}`,
-  )
+  const remedy =
+    option === undefined
+      ? 'Write the time as ISO 8601 text'
+      : `If it is a Unix time in another unit, add ${option} ${other}. Otherwise, ${otherwise}`
+  throw new ValueError(`${digits} is ${date} in the unit of its field. ${remedy}`)
 }

@@ -164,11 +164,11 @@ test('the registry and the gateway apply the ACLs of a bearer token’s groups, 
       permission: 'deny',
     }),
   ])
-  const requests: [method: string, path: string, body?: object][] = [
+  const requests: [method: string, path: string, body?: unknown][] = [
     ['POST', '/registry/subjects/pay-in-value/versions', STRING],
     ['GET', '/registry/schemas/ids/1'],
     ['PUT', '/registry/config', { compatibility: 'NONE' }],
-    ['POST', '/topics/pay-in/records', { value: 'one' }],
+    ['POST', '/topics/pay-in/records', 'one'],
     ['GET', '/topics/pay-in/records?limit=1&decode=true'],
     ['POST', '/queues/pay-in/take', {}],
   ]

@@ -21,7 +21,7 @@ const REQUESTS: Readonly<Record<string, Omit<RouteRequest, 'line'> & { readonly 
   'GET /topic-figures': { query: 'name=t', shows: /"t"/ },
   'GET /topics/{name}/deletions': { query: 'before=1' },
   'GET /topics/{name}/records': { denial: /"found":0.*TOPIC_AUTHORIZATION_FAILED/ },
-  'POST /topics/{name}/records': { body: { key: null, value: { text: 'v' } } },
+  'POST /topics/{name}/records': { body: { key: null, value: { text: 'v' }, raw: ['value'] } },
   'POST /topics/{name}/records/resend-plan': { body: RESEND },
   'POST /topics/{name}/records/resend': { body: RESEND },
   'GET /topics/{name}/partitions/plan': { query: 'total=2' },

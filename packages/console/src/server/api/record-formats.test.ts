@@ -214,7 +214,7 @@ test('a record names its schema and message, and is sent with the chosen ones', 
     valueSchema: { subject: 'files', version: 2, message: 'File' },
     protobufJson: true,
   })
-  await send('{"digest":"AQID"}', { valueSchema: { id: 6, message: 'File' } })
+  await send('{"digest":"0x41"}', { valueSchema: { id: 6, message: 'File' } })
   for (const [more, expected] of [
     [{ valueSchema: { id: 1, message: 'User' } }, /^400 .*not Protobuf/],
     [{ valueSchema: { id: 6, message: 'Typo' } }, /^400 .*no message .*Typo.*it defines A, File/],
@@ -235,7 +235,7 @@ test('a record names its schema and message, and is sent with the chosen ones', 
       [5, 'User', '{"email":"b"}'],
       [1, undefined, '{"id":1,"email":"c"}'],
       [6, 'File', '{"digest":"0x010203"}'],
-      [6, 'File', '{"digest":"AQID"}'],
+      [6, 'File', '{"digest":"0x41"}'],
     ],
   )
 })

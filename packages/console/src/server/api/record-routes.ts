@@ -19,7 +19,7 @@ import { partitionForKey } from '@ottla/protocol/records'
 import { authorizeTopic, HttpError } from '@ottla/service'
 import type { RecordLine, RecordPlace, SearchEnd } from '../../api.ts'
 import { download } from '../record-downloads.ts'
-import { encodeJson } from '../record-encoding.ts'
+import { encodeRecord } from '../record-encoding.ts'
 import { FILE_QUERY, fileFormatOf } from '../record-files.ts'
 import { fewOf, partitionsOf, RECORD_QUERY, recordQueryOf } from '../record-query.ts'
 import { resendEdited, resendStep } from '../record-resends.ts'
@@ -246,27 +246,14 @@ async function send(context: ApiContext, topic: string, body: Readonly<Record<st
     const one = objectOf(header)
     return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
   })
-  const encode = body['encode'] ?? []
-  if (!Array.isArray(encode) || encode.some((part) => part !== 'key' && part !== 'value'))
-    throw new HttpError(400, '"encode" must be an array of "key" and "value"')
-  for (const part of ['key', 'value'])
-    if (body[`${part}Schema`] !== undefined && !encode.includes(part))
-      throw new HttpError(400, `"${part}Schema" needs "${part}" in "encode"`)
-  const contentOf = async (part: 'key' | 'value'): Promise<Buffer | null> => {
-    const bytes = bytesOf(body[part] ?? null, part)
-    return bytes !== null && encode.includes(part)
-      ? await encodeJson(`${bytes}`, { context, body, place: { topic, part, headers } })
-      : bytes
-  }
-  const record = {
-    ...(partition === undefined ? {} : { partition }),
-    key: await contentOf('key'),
-    value: await contentOf('value'),
-    headers,
-  }
+  const parts = { key: bytesOf(body['key'] ?? null, 'key'), value: bytesOf(body['value'], 'value'), headers }
   // Check that the topic exists. Otherwise the producer would auto-create it, and a mistyped name would send the record
   // to a new topic unnoticed.
   await client.metadata.find(topic, { timeoutMs: TOPIC_MS_MAX, autoCreate: false })
+  const record = await encodeRecord(
+    { ...parts, ...(partition !== undefined && { partition }) },
+    { context, body, topic },
+  )
   if (body['replaces'] !== undefined)
     return await resendEdited(context, { source: await readOne(context, sourceOf(body['replaces'])), topic, record })
   await using producer = new Producer(client)
