@@ -120,7 +120,7 @@ test('a loop that retries within its body commits no record before the database 
       database.beforeInsert = work
       await insert([record])
     })
-    await consumer.commit()
+    await (stored < 7 ? consumer.commit() : consumer.commit(record))
     if (++stored === 8) break
   }
   assert.equal(await committed(), 8)

@@ -41,7 +41,7 @@ for (;;) {
         await producer.transaction(async (tx) => {
           const records = Array.from(batch.records(), ({ partition, value }) => ({ partition, value }))
           void tx.sendBatch(target, records)
-          await tx.sendOffsets(consumer)
+          await tx.sendOffsets(consumer, batch)
         })
       } catch (error) {
         aborted = error

@@ -113,7 +113,7 @@ for (const [name, version] of [
           await producer.transaction(async (tx) => {
             const records = [...batch.records()].map(({ partition, value }) => ({ partition, value }))
             void tx.sendBatch(to, records)
-            await tx.sendOffsets(consumer)
+            await tx.sendOffsets(consumer, batch)
             if (random.float() < FAILING_SHARE) throw failure
           })
           copied += [...batch.records()].length

@@ -145,7 +145,7 @@ for (const way of ['forEachBatch', 'batches']) {
       const consumer = await kafka.consumer({ ...GROUP, batchRecordsMax: 3, autoCommit: false })
       const seen: string[] = []
       const handle = async (batch: FetchedBatch): Promise<void> => {
-        await consumer.commit()
+        await consumer.commit(batch)
         const { baseOffset, lastOffset, recordCount } = batch.header
         const done = consumer.assignment.find(({ partition }) => partition === 0)!.offset
         if (batch.partition === 0)

@@ -176,6 +176,7 @@ interface Call {
   readonly work: () => Promise<void>
   readonly context: HandlerContext
   readonly consumer: GroupConsumer
+  readonly batch: FetchedBatch
   readonly producer: Producer
   readonly offsets: NewOffset[]
   /** The offsets that `onRevoked` commits. */
@@ -185,10 +186,11 @@ interface Call {
 const COMMITS: Record<string, (call: Call) => Promise<unknown>> = {
   'context.commit()': ({ work, context }) => work().then(context.commit),
   'consumer.commit()': ({ work, consumer }) => work().then(() => consumer.commit()),
+  'consumer.commit(batch)': ({ work, consumer, batch }) => work().then(() => consumer.commit(batch)),
   'a commit of explicit offsets': ({ work, consumer, offsets }) => work().then(() => consumer.commit(offsets)),
   'a commit in onRevoked': ({ work, later, offsets }) => work().then(() => later.push(...offsets)),
-  'sendOffsets after the work': ({ work, producer, consumer }) =>
-    producer.transaction((transaction) => work().then(() => transaction.sendOffsets(consumer))),
+  'sendOffsets after the work': ({ work, producer, consumer, batch }) =>
+    producer.transaction((transaction) => work().then(() => transaction.sendOffsets(consumer, batch))),
   'sendOffsets before the work': ({ work, producer, context }) =>
     producer.transaction((transaction) => transaction.sendOffsets(context).then(work)),
 }
@@ -202,12 +204,13 @@ for (const [name, handle] of Object.entries(COMMITS)) {
         const onRevoked = (): Promise<void> => consumer.commit(later)
         const { kafka, consumer, committed } = await member(application, { autoCommit: false, onRevoked })
         void consumer.forEachBatch(
-          async ({ topic, partition, nextOffset: offset }, context) => {
+          async (batch, context) => {
+ const { topic, partition, nextOffset: offset } = batch
             const { signal } = context
             const producer = await kafka.producer({ transactionalId: `copy-${partition}` })
             const work = (): Promise<void> =>
               application.time.sleep(60_000, { signal }).catch(() => (rethrows ? signal.throwIfAborted() : undefined))
-            await handle({ work, context, consumer, producer, later, offsets: [{ topic, partition, offset }] })
+            await handle({ work, batch, context, consumer, producer, later, offsets: [{ topic, partition, offset }] })
           },
           { concurrency: 2 },
         )

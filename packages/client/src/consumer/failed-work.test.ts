@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import type { Transaction } from '../producer/transaction.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
-import { EXCLUSIVE_CALLS_MIN } from './group/deliveries.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -59,7 +58,7 @@ for (const loop of ['records', 'batches'] as const) {
         assert.equal(await committed(), size)
         for await (const item of consumer[loop]()) {
           stored.push(...recordsOf(item).map(nameOf))
-          await consumer.commit()
+          await consumer.commit(item)
           if (stored.length === ALL.length) break
         }
         assert.deepEqual([stored.sort(), await committed()], [ALL, ALL.length])
@@ -94,8 +93,8 @@ for (const loop of ['records', 'batches'] as const) {
     test(`${loop}: a transaction accepts the consumer's offsets after a break if the application ${remedy}`, () =>
       runApplication(async (application) => {
         const { consumer, producer, committed } = await member(application)
-        for await (const _ of consumer[loop]()) {
-          if (remedy.startsWith('commits')) await consumer.commit()
+        for await (const item of consumer[loop]()) {
+          if (remedy.startsWith('commits')) await consumer.commit(item)
           break
         }
         if (remedy.startsWith('seeks')) await consumer.seek(0)
@@ -142,7 +141,7 @@ for (const from of ['context', 'consumer', 'explicit offsets']) {
         let [attempts, calls] = [0, 0]
         void consumer.forEachBatch(async (batch, context) => {
           const { topic, partition, nextOffset: offset } = batch
-          const given = from === 'explicit offsets' ? [{ topic, partition, offset }] : undefined
+          const given = from === 'explicit offsets' ? [{ topic, partition, offset }] : batch
           const attempt = (): Promise<void> =>
             producer.transaction(async (transaction) => {
               copy(transaction, batch.records())
@@ -162,20 +161,6 @@ for (const from of ['context', 'consumer', 'explicit offsets']) {
       }))
   }
 }
-
-test('the first commit of a loop includes its record, however many have preceded it', () =>
-  runApplication(async (application) => {
-    const { kafka, consumer, committed } = await member(application, { autoCommit: { everyMs: 1e6 } })
-    await (await kafka.producer()).sendBatch('t', Array(EXCLUSIVE_CALLS_MIN).fill({ partition: 0, value: '' }))
-    const counts: number[] = []
-    let count = 0
-    for await (const _ of consumer.records()) {
-      if (++count <= EXCLUSIVE_CALLS_MIN) continue
-      await consumer.commit()
-      if (counts.push(count - (await committed())) === 2) break
-    }
-    assert.deepEqual(counts, [0, 0])
-  }))
 
 test('with concurrency, an aborted transaction rewinds its partition while the handler of another one runs', () =>
   runApplication(async (application) => {
@@ -242,7 +227,7 @@ test('a rewind keeps the attempts of a record, and takes back no dead letter', (
       if (isBad(record)) attempts.push(attempt)
       await producer.transaction(async (transaction) => {
         copy(transaction, [record])
-        await transaction.sendOffsets(consumer)
+        await transaction.sendOffsets(consumer, record)
         if (isBad(record)) throw FAILURE
       })
     }
@@ -269,7 +254,7 @@ for (const way of ['forEach', 'forEachBatch'] as const) {
       const handle = async (item: ConsumerRecord | FetchedBatch): Promise<void> => {
         if (rows.push(...recordsOf(item)) < 3) return
         await producer.transaction(async (transaction) => {
-          await transaction.sendOffsets(consumer)
+          await transaction.sendOffsets(consumer, item)
           const records = rows.splice(0)
           if (records.some(({ offset }) => offset === 2)) throw FAILURE
           copy(transaction, records)

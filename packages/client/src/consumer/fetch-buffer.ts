@@ -17,6 +17,8 @@ const JOINED_BYTES_MAX = 1024 * 1024
  */
 const VISIT_BYTES_MAX = 256 * 1024
 const VISIT_RECORDS_MAX = 500
+/** A group's visit also ends after this much processing, in ms, even within a batch: see `Delivery.isTurnOver`. */
+export const VISIT_MS_MAX = 200
 
 export class FetchBuffer {
   readonly #queues = new Map<ReaderPosition, BufferedPartition>()
@@ -59,7 +61,10 @@ export class FetchBuffer {
     if (queue === undefined) return undefined
     queue.isOffered = false
     queue.isTaken = true
-    if (queue.batchesLeftInVisit <= 0) queue.batchesLeftInVisit = queue.visitLength
+    if (queue.batchesLeftInVisit <= 0) {
+      queue.batchesLeftInVisit = queue.visitLength
+      queue.visitMs = 0
+    }
     return this.#takeFrom(queue)
   }
 
@@ -98,6 +103,14 @@ export class FetchBuffer {
     queue.putBack(batch)
     queue.batchesLeftInVisit = hasFailed ? 0 : queue.batchesLeftInVisit + 1
     this.#bytes += batch.sizeBytes
+  }
+
+  /** Adds processing time to the current visit. Called before `release`. */
+  spend(batch: FetchedBatch, busyMs: number): void {
+    const queue = this.#queueOf(batch)
+    if (queue === undefined) return
+    queue.visitMs += busyMs
+    if (queue.visitMs >= VISIT_MS_MAX) queue.batchesLeftInVisit = 0
   }
 
   /** Called when the reader has processed the batch that it took from this partition, or has put the batch back. */
@@ -193,6 +206,7 @@ class BufferedPartition {
    * visits.
    */
   batchesLeftInVisit = 0
+  visitMs = 0
   /**
    * The queued batches. Slots before `#at` are set to null once their batches are taken, because a batch retains the
    * whole fetch response, and the queue of a lagging reader may never become empty.

@@ -5,7 +5,7 @@
  * runs. A reader may process batches of several partitions concurrently (fetch-buffer.ts).
  *
  * A slow reader may take minutes to free space in a buffer that one backlog has filled. Meanwhile, the partitions
- * without buffered batches are probed, with small fetches that do not wait. Each probe needs an emptier buffer than the
+ * without buffered batches are probed, with small fetches that do not wait. No probe begins with a fuller buffer than the
  * one before, so they cannot add up.
  */
 
@@ -190,6 +190,18 @@ export class Fetcher {
     if (more.length === 0) return batch
     this.#fetch()
     return FetchedBatch.joined([batch, ...more])
+  }
+
+  /** Called now and then during a slow batch. Fetches for the other partitions, and returns whether one has records. */
+  probe(): boolean {
+    if (this.#buffer.bytes <= this.#probedAtBytes) this.#probedAtBytes = Number.POSITIVE_INFINITY
+    this.#fetch()
+    return this.isReady
+  }
+
+  /** Counts the time that the reader has worked on the batch against its partition's turn. */
+  spend(batch: FetchedBatch, busyMs: number): void {
+    this.#buffer.spend(batch, busyMs)
   }
 
   /** Called when the reader has processed the batch, or has put back its remaining records. */

@@ -2,8 +2,8 @@
  * The group consumer's public API: the calls and loops that deliver records, and commits. The member itself is in
  * group/group-member.ts, and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
  *
- * A batch or record is processed when its handler has returned, when a loop requests the next one, or when the handler
- * or the loop's body commits it. README.md has the rule for stops.
+ * A batch or record is processed when its handler has returned, when a loop requests the next one, or when a commit
+ * names it. README.md has the rule for stops.
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
@@ -30,8 +30,8 @@ import { GroupStart } from './group/group-start.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 import { Handlers } from './group/handlers.ts'
 import { KeyedHandling } from './group/keyed-handling.ts'
-import { trackLoopBody } from './group/loop-body.ts'
 import type { GroupPartition } from './group/membership.ts'
+import { isOffsets, offsetAfter, type RecordOrBatch } from './group/named-work.ts'
 import { checkOffsets, type NewOffset } from './group/offset-requests.ts'
 import type { OwnedPartition } from './group/owned-partition.ts'
 import type { PendingCommit, SendOffsets } from './group/pending-commit.ts'
@@ -281,7 +281,7 @@ export class GroupConsumer {
    * Yields batches, in order within each partition, across rebalances. Rejects with a non-retriable error (the member
    * has then left the group, and the next call rejoins), with ProcessingTimeoutError, or with the signal's reason. Ends
    * after `leave` or `kafka.close`; a later loop rejects with DisposedError. The batch at which the loop exits, by an
-   * error, `break` or `return`, is delivered again unless the body has committed it.
+   * error, `break` or `return`, is delivered again, unless the body has called `commit(batch)`.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     checkNames('GroupConsumer.batches', options, SIGNAL)
@@ -294,7 +294,7 @@ export class GroupConsumer {
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     checkNames('GroupConsumer.records', options, SIGNAL)
     const deliveries = this.#deliveries(options, () => 0)
-    return this.#loop(new RecordIterator(deliveries, () => this.#member.share.next()))
+    return this.#loop(new RecordIterator(deliveries, () => this.#member.iterationEnded() ?? this.#member.share.next()))
   }
 
   /**
@@ -359,11 +359,14 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits these offsets, or those of all processed records. A record or batch in progress is included only if its
-   * handler or loop body is the caller or has started it, and never with `concurrency: { keys }`; `context.commit()` includes it
-   * explicitly. Rejects with ProtocolError, where
-   * UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member. Rejects with RangeError for a
-   * negative offset.
+   * Commits the processed records of all partitions, and never one that is in progress. The current record of a
+   * `for await` loop is committed when the loop requests the next one; a failure is then the event `commit-failed`.
+   *
+   * With a record or a batch, commits its partition up to its end, even if it is in progress or has failed. With
+   * `concurrency: { keys }`, the offset stops at the first unprocessed record. With offsets, commits exactly those.
+   *
+   * Rejects with ProtocolError, where UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the
+   * member. Rejects with RangeError for a negative offset.
    *
    * A revoked partition is included until `onRevoked` has returned. If that callback discards buffered output, it must
    * do so after its last `await`, or a timer could commit past that output.
@@ -372,11 +375,13 @@ export class GroupConsumer {
    * changed offset of a lost partition, or one that covers aborted work, makes the call reject, after it has committed the others. So drop such offsets
    * in `onRevoked` and `onLost`.
    */
-  async commit(offsets?: readonly NewOffset[]): Promise<void> {
+  async commit(offsets?: readonly NewOffset[] | RecordOrBatch): Promise<void> {
     checkNames('GroupConsumer.commit', arguments[1], NO_OPTIONS)
+    if (offsets === undefined) return await this.#member.commit()
+    if (!isOffsets(offsets)) return await this.#member.commitNamed(offsetAfter(offsets))
     checkEach('An offset', offsets, PARTITION)
-    if (offsets !== undefined) checkOffsets(offsets, this.#joining.options.group)
-    await this.#member.commit(offsets?.map((offset) => ({ ...offset })))
+    checkOffsets(offsets, this.#joining.options.group)
+    await this.#member.commitGiven(offsets.map((offset) => ({ ...offset })))
   }
 
   /** @internal */
@@ -517,7 +522,13 @@ export class GroupConsumer {
   ): AsyncGenerator<Item, void, void> {
     const { group, autoCommit } = this.#joining.options
     const loop = this.#client.tracing?.loop(group, items) ?? items
-    return trackLoopBody(loop, { member: () => this.#member, isAutoCommitted: autoCommit !== false })
+    if (autoCommit !== false) return loop
+    const next = loop.next.bind(loop)
+    loop.next = () => {
+      this.#member.transactionOffsets.loopReads()
+      return next()
+    }
+    return loop
   }
 
   async *#batches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {
@@ -527,10 +538,9 @@ export class GroupConsumer {
         delivery.progress.markYielded(delivery.lease, batch.nextOffset)
         yield batch
         delivery.confirmBatch(batch)
-        if (batch.nextOffset === delivery.batch.nextOffset) {
-          this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
-          break
-        }
+        if (delivery.isExhausted) this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
+        await this.#member.iterationEnded()
+        if (delivery.isExhausted) break
         await this.#member.share.next()
       }
     }

@@ -1,6 +1,5 @@
 /**
- * Tests the context of a handler call, and which offsets `consumer.commit()` and `sendOffsets(consumer)` derive from
- * their caller.
+ * Tests the context of a handler call, and `leave` within a handler.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -145,9 +144,11 @@ for (const from of ['context', 'consumer'] as const) {
   test(`with concurrency, sendOffsets(${from}) sends only the offset of the handler's partition`, async () => {
     const { consumer, producer, time, id } = await transactional()
     const reading = consumer.forEach(
-      async ({ partition }, context) => {
-        if (partition === 1)
-          await producer.transaction((one) => one.sendOffsets(from === 'context' ? context : consumer))
+      async (record, context) => {
+        if (record.partition === 1)
+          await producer.transaction((one) =>
+            from === 'context' ? one.sendOffsets(context) : one.sendOffsets(consumer, record),
+          )
       },
       { concurrency: 3 },
     )
@@ -200,7 +201,6 @@ test('a transaction fails if its consumer left the group before sendOffsets, so 
   assert.deepEqual(id.committed, [])
 })
 
-/** The batch has more records than EXCLUSIVE_CALLS_MIN, so that later handler calls share an async context. */
 async function longRun() {
   const fixture = await classicFixture()
   const builder = new BatchBuilder()
@@ -217,7 +217,7 @@ async function longRun() {
   return { fixture, consumer }
 }
 
-test("leave() called from an earlier handler's timer waits for the running handler, even if they share an async context", async () => {
+test("leave() called from an earlier handler's timer waits for the running handler", async () => {
   const { fixture, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
     if (offset === 10_003) void fixture.time.sleep(150).then(async () => await consumer.leave())
@@ -227,12 +227,13 @@ test("leave() called from an earlier handler's timer waits for the running handl
   assert.equal(fixture.committed.get(0), 10_005)
 })
 
-test('a commit includes the current record if called by its handler, but not by a timer that shares the async context', async () => {
+test('a commit includes the current record only if it names it, however many have preceded it', async () => {
   const { fixture, consumer } = await longRun()
-  const reading = consumer.forEach(async ({ offset }) => {
+  const reading = consumer.forEach(async (record) => {
+    const { offset } = record
     if (offset === 10_003) void fixture.time.sleep(10).then(async () => await consumer.commit())
     if (offset >= 10_005) await fixture.time.sleep(20)
-    if (offset === 10_007) await consumer.commit()
+    if (offset === 10_007) await consumer.commit(record)
   })
   await fixture.time.run(1000)
   assert.deepEqual(fixture.happened(), ['commit 0@10005 as 1', 'commit 0@10008 as 1'])
@@ -282,7 +283,7 @@ test('sendOffsets(consumer) without explicit offsets is rejected if it is called
   })
   await time.run(100)
   const guessing = producer.transaction((one) => one.sendOffsets(consumer))
-  await assert.rejects(settled(time, guessing, 1000), { name: 'RangeError', message: /outside the running handler/ })
+  await assert.rejects(settled(time, guessing, 1000), { name: 'RangeError', message: /is in progress/ })
   assert.equal(id.offsets.size, 0)
   const giving = producer.transaction((one) => one.sendOffsets(consumer, [{ topic: 't', partition: 0, offset: 2 }]))
   await settled(time, giving, 1000)

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { eachSeed, IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { LeaseModel, PATTERNS } from '../testing/lease-model.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
+import type { ConsumerRecord } from './fetched-batch.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions, SeekTarget } from './group-consumer-options.ts'
@@ -49,9 +50,10 @@ for (const protocol of ['classic', 'consumer'] as const) {
           const seen: unknown[] = []
           const onLost = (): void => void seen.push('lost')
           const { consumer, lapse } = await memberOfThree(application, { protocol, onLost })
-          const handle = async ({ offset }: { offset: number }): Promise<void> => {
+          const handle = async (record: ConsumerRecord): Promise<void> => {
+            const { offset } = record
             seen.push(offset)
-            if (offset === 0) await consumer.commit()
+            if (offset === 0) await consumer.commit(record)
             if (offset === 1) await lapse({ checks })
             if (offset === 2) await consumer.leave()
           }
@@ -93,13 +95,14 @@ for (const size of [1, 3]) {
         const onLost = (): void => void buffered.splice(0)
         const { consumer, lapse } = await memberOfThree(application, { autoCommit: false, onLost })
         const producer = await application.open().producer({ transactionalId: 'copy' })
-        for await (const { offset } of consumer.records()) {
+        for await (const record of consumer.records()) {
+          const { offset } = record
           buffered.push(offset)
           if (offset === 1) await lapse({ checks })
           if ((offset + 1) % size !== 0) continue
           const committing = producer.transaction(async (transaction) => {
             for (const one of buffered.splice(0)) void transaction.send('out', { value: `${one}` })
-            await transaction.sendOffsets(consumer)
+            await transaction.sendOffsets(consumer, record)
           })
           if (await committing.then(() => offset === 2).catch(() => assert.ok(checks))) break
         }

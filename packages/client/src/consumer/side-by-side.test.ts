@@ -192,7 +192,7 @@ test('a handler failure rejects forEach once the other handlers finish, and only
   assert.deepEqual([...fixture.committed.values()], [END, END, END])
 })
 
-test('a commit in a handler includes that handler’s record, but not the records of other handlers', async () => {
+test('a commit that names a record includes it, and no other partition', async () => {
   const fixture = await member(classicFixture, { autoCommit: false })
   fixture.keepAt('1:2')
   const reading = fixture.consumer.forEach(
@@ -200,7 +200,7 @@ test('a commit in a handler includes that handler’s record, but not the record
       await fixture.handle(record)
       if (record.partition === 0 && record.offset === 4) {
         await fixture.time.sleep(100)
-        await fixture.consumer.commit()
+        await fixture.consumer.commit(record)
         throw FAILURE
       }
     },

@@ -421,6 +421,8 @@ test("another producer's transaction does not overwrite an offset pending in a h
   const sent: string[] = []
   const other = consumer.commitInTransaction({
     given: undefined,
+    named: undefined,
+    carries: () => false,
     carry: () => {},
     send: async ({ offsets }) => void sent.push(...offsets.map(({ partition, offset }) => `${partition}@${offset}`)),
   })

@@ -32,7 +32,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
         async (batch) =>
           await producer.transaction(async (tx) => {
             for (const { value } of batch.records()) void tx.send('t', { partition: 1, value: `copy of ${value}` })
-            await tx.sendOffsets(consumer)
+            await tx.sendOffsets(consumer, batch)
             if (++attempts === 2) throw new Error('no')
           }),
         { signal },
@@ -80,7 +80,7 @@ test("a handler's transaction does not commit a record that another handler is s
         await producer.transaction(async (tx) => {
           for (const { value } of batch.records())
             void tx.send('t', { partition: 1, value: `${batch.partition}:${value}` })
-          await tx.sendOffsets(consumer)
+          await tx.sendOffsets(consumer, batch)
           if (++attempts === 3) throw new Error('no')
         })
       },
@@ -121,7 +121,7 @@ for (const [outcome, hangUpAt] of [
         async (batch) => {
           await producer.transaction(async (tx) => {
             for (const { value } of batch.records()) void tx.send('t', { partition: 1, value })
-            await tx.sendOffsets(consumer)
+            await tx.sendOffsets(consumer, batch)
           })
         },
         { signal: end.signal },
@@ -157,7 +157,7 @@ test('consumer protocol: a transaction commits even if the new member epoch arri
     async (batch) => {
       await producer.transaction(async (tx) => {
         for (const { value } of batch.records()) void tx.send('t', { partition: 1, value })
-        await tx.sendOffsets(consumer)
+        await tx.sendOffsets(consumer, batch)
       })
       end.abort(new Error('enough'))
     },
@@ -213,7 +213,7 @@ test('a retried commit omits a partition that another member now owns', async ()
       await time.run(1000)
       await producer.transaction(async (tx) => {
         for (const { value } of batch.records()) void tx.send('t', { partition: 2, value })
-        await tx.sendOffsets(consumer)
+        await tx.sendOffsets(consumer, batch)
       })
       end.abort(new Error('enough'))
     },
@@ -238,9 +238,9 @@ test('a deleted topic does not block transactions that commit offsets for other 
   const consumer = await join({ autoCommit: false })
   const end = new AbortController()
   const copying = consumer.forEachBatch(
-    async () => {
+    async (batch) => {
       await time.run(1000)
-      await producer.transaction(async (tx) => await tx.sendOffsets(consumer))
+      await producer.transaction(async (tx) => await tx.sendOffsets(consumer, batch))
       end.abort(new Error('enough'))
     },
     { signal: end.signal },
@@ -270,7 +270,7 @@ test('records of a partition that another member now owns are not committed', as
       for (const { value } of batch.records()) void tx.send('t', { partition: 1, value })
       script.heartbeat = 'UNKNOWN_MEMBER_ID'
       await time.run(5000)
-      await tx.sendOffsets(consumer)
+      await tx.sendOffsets(consumer, batch)
     })
   })
   await assert.rejects(settled(time, copying, 10_000), { error: 'ILLEGAL_GENERATION' })

@@ -4,6 +4,7 @@
 import { asError, Notifier } from '@ottla/base'
 import type { TransactionInput } from '../client.ts'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
+import { isOffsets, offsetAfter, type RecordOrBatch } from '../consumer/group/named-work.ts'
 import {
   checkOffsets,
   type GroupOffsets,
@@ -109,29 +110,30 @@ export class Transaction {
   }
 
   /**
-   * Commits a group's offsets as part of the transaction. If `offsets` is omitted, it defaults to the offset after the current record or
-   * batch for a handler's context, and to the offsets that `commit` would commit for a consumer. With `concurrency`, a handler sends only
-   * the offset of its own partition.
+   * Commits a group's offsets as part of the transaction. For a handler's context, that is the offset after its record or batch. For a
+   * consumer, they are those of all processed records, and of the record or batch in progress if `offsets` names it. With `concurrency`,
+   * naming one sends only the offset of its partition. A transaction inside which a loop has read includes that loop's current record.
+   * Explicit offsets replace all of these.
    *
    * The call rejects with RangeError in these cases:
    *
    * - The consumer lacks `autoCommit: false`, and would therefore commit the offsets of aborted transactions.
    * - An offset is negative.
    * - The consumer uses `concurrency: { keys }`.
-   * - A handler of a consumer without `concurrency` is running, unless the caller is that handler or a rebalance callback, or `offsets` are
-   *   given.
+   * - A record is in progress, or a loop has exited at one, and the call names neither it nor offsets. The callback of a rebalance, and code
+   *   outside the handlers of a consumer with `concurrency`, omit a record in progress instead.
    *
-   * The call rejects with ProtocolError if the consumer has lost the partition. In all these cases, the transaction fails.
-   *
-   * For a consumer, the offsets include the current record of a `for await` loop, so call this method from the loop's body. After a loop
-   * has exited at a record, it rejects with RangeError. Only `onRevoked` can send the offsets of a revoked partition. There they omit a
-   * record in progress, unless its handler or loop body has called `leave`. The call also rejects if a `seek` has made its offsets stale.
+   * The call rejects with ProtocolError if the consumer has lost the partition, or if a `seek` has made its offsets stale. In all these cases,
+   * the transaction fails. Only `onRevoked` can send the offsets of a revoked partition.
    *
    * If the transaction aborts, the consumer delivers the uncommitted records of these partitions again, unless the running handler or loop
    * body commits them before it ends, for example by retrying the transaction. It does the same if a loop has read from it inside the transaction.
-   * Explicit offsets rewind it only if a handler or loop body sends them.
+   * Explicit offsets rewind it only if a handler sends them, if they cover a loop's current record, or if that record outlasts the transaction.
    */
-  sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
+  sendOffsets(
+    from: HandlerContext | GroupConsumer | GroupOffsets,
+    offsets?: readonly NewOffset[] | RecordOrBatch,
+  ): Promise<void> {
     if (this.#isOver) return rejectAfterEnd()
     this.#openCount++
     const outcome = this.#commitOffsets(from, offsets)
@@ -212,7 +214,7 @@ export class Transaction {
 
   async #commitOffsets(
     from: HandlerContext | OffsetSource | GroupOffsets,
-    offsets?: readonly NewOffset[],
+    offsets?: readonly NewOffset[] | RecordOrBatch,
   ): Promise<void> {
     const isMember = 'commitInTransaction' in from
     const send = async (group: GroupOffsets): Promise<void> => {
@@ -227,7 +229,10 @@ export class Transaction {
     }
     if (isMember) {
       const carry = (input: TransactionInput): void => this.carry(input)
-      const pending = await from.commitInTransaction({ send, carry, given: offsets && copied(offsets) })
+      const carries = (input: TransactionInput): boolean => this.#inputs.has(input)
+      const given = offsets && isOffsets(offsets) ? copied(offsets) : undefined
+      const named = offsets && !isOffsets(offsets) ? offsetAfter(offsets) : undefined
+      const pending = await from.commitInTransaction({ send, carry, carries, given, named })
       if (this.#isAbandoned) pending.aborted()
       else this.#committing.push(pending)
     } else if ('offsets' in from) await send({ ...from, offsets: copied(from.offsets) })

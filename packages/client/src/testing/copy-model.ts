@@ -11,6 +11,7 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import type { ConsumerRecord, FetchedBatch } from '../consumer/fetched-batch.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import { Producer } from '../producer/producer.ts'
 import { ChangingLog } from './changing-log.ts'
@@ -224,8 +225,8 @@ export class CopyModel {
     const isByRecord = this.#random.below(4) === 0
     while (!signal.aborted) {
       try {
-        if (isByRecord) await consumer.forEach(async (record) => await this.#handle(program, [record]), { signal })
-        else await consumer.forEachBatch((batch) => this.#handle(program, batch.records()), { signal })
+        if (isByRecord) await consumer.forEach(async (record) => await this.#handle(program, record), { signal })
+        else await consumer.forEachBatch((batch) => this.#handle(program, batch), { signal })
       } catch (error) {
         this.#note(`error: ${(error as Error).message}`)
         await this.#fixture.time.sleep(50)
@@ -233,13 +234,13 @@ export class CopyModel {
     }
   }
 
-  async #handle(program: Program, records: Iterable<{ offset: number; value: Buffer | null }>): Promise<void> {
-    const rows = [...records]
+  async #handle(program: Program, work: ConsumerRecord | FetchedBatch): Promise<void> {
+    const rows = 'records' in work ? work.records() : [work]
     const values = rows.map(({ value }) => String(value))
     this.#note(`got ${rows.map(({ offset }, index) => `${offset}:${values[index]}`).join(' ')}`)
     this.#isHandling = true
     if (this.#random.below(3) === 0) await this.#fixture.time.sleep(this.#random.below(400))
-    if (this.#processing === 'transactions') await this.#copy(program, values)
+    if (this.#processing === 'transactions') await this.#copy(program, { work, values })
     else {
       this.#mayFail()
       this.#remembered.push(...values)
@@ -248,12 +249,15 @@ export class CopyModel {
     this.#note('processed')
   }
 
-  async #copy({ producer, consumer }: Program, values: readonly string[]): Promise<void> {
+  async #copy(
+    { producer, consumer }: Program,
+    { work, values }: { work: ConsumerRecord | FetchedBatch; values: readonly string[] },
+  ): Promise<void> {
     await producer.transaction(async (transaction) => {
       // A failed send can be ignored here, because the transaction reports it.
       for (const value of values) transaction.send('t', { partition: 1, value }).catch(() => {})
       this.#mayFail()
-      await transaction.sendOffsets(consumer)
+      await transaction.sendOffsets(consumer, work)
       this.#mayFail()
     })
   }

@@ -305,7 +305,8 @@ export class EndingsModel {
       if (declares) this.#flush(member)
       if (conduct.endsWith('transacts'))
         await member.producers[records[0]!.partition]!.transaction((transaction) => transaction.sendOffsets(context!))
-      if (conduct.endsWith('commits')) await (context ?? member.consumer).commit().catch(() => {})
+      if (conduct.endsWith('commits'))
+        await (context?.commit() ?? member.consumer.commit(records.at(-1))).catch(() => {})
     } catch (error) {
       // A handler that throws expects its records again.
       for (const one of known) Object.assign(one, { cause: 'thrown', isAnnounced: true })

@@ -34,7 +34,7 @@ export function drawSetup(trial: Trial) {
     commits,
     isLoop,
     protocol: trial.pick<(typeof PROTOCOLS)[number]>('protocol', PROTOCOLS),
-    /** Whether handlers use the handler context. If not, they call `consumer.commit()` and `sendOffsets(consumer)`. */
+    /** Whether handlers use the handler context. If not, they call `consumer.commit` and `sendOffsets(consumer, record)`. */
     usesContext: !isLoop && trial.has('context'),
     concurrency: trial.pick('concurrency', [1, 2, PARTITIONS]),
     attempts: trial.pick('attempts', [1, 2, 4]),

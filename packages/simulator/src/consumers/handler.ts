@@ -103,7 +103,7 @@ export class Handler {
       this.#processed(call)
       void this.#member.act()
     }
-    if (!this.#hasTimer && this.#member.strikes(4)) void this.#startTimer(running)
+    if (!this.#hasTimer && this.#member.strikes(4)) void this.#startTimer()
     return running
   }
 
@@ -119,13 +119,9 @@ export class Handler {
     await Promise.all(this.#producers.map((producer) => producer.close()))
   }
 
-  /**
-   * Starts a timer that inherits the async context of the handler call. While that call is running, commits from the
-   * timer would be attributed to the handler.
-   */
-  async #startTimer(running: Promise<void> | undefined): Promise<void> {
+  /** Starts a timer that inherits the async context of the handler call, and may fire during that call. */
+  async #startTimer(): Promise<void> {
     this.#hasTimer = true
-    await running?.catch(() => {})
     await this.#member.actRegularly()
   }
 
@@ -179,9 +175,9 @@ export class Handler {
     if (setup.commits === 'transactions') return await this.#transact(call)
     if (member.strikes(setup.isLoop ? 20 : 5)) throw new BadRecordError()
     const commits = random.below(setup.commits === 'manual' ? 2 : 10) === 0
-    // With per-key concurrency, only a commit through the context includes the handler's record.
-    if (commits && (call.context !== null || !member.isKeyed)) this.#committing(call)
-    const committed = commits ? (call.context ?? member.consumer).commit() : null
+    const named = call.context === null && random.below(2) === 0 ? call.records.at(-1) : undefined
+    if (commits && (call.context !== null || named !== undefined)) this.#committing(call)
+    const committed = commits ? (call.context?.commit() ?? member.consumer.commit(named)) : null
     // A handler that waited for its commit would stall during the outage, and could not begin a record too late.
     if (setup.cutsOff) committed?.catch(() => {})
     else if (committed !== null) await committed
@@ -194,7 +190,9 @@ export class Handler {
     const member = this.#member
     const committing = this.#producers[records[0]!.partition]!.transaction(async (transaction) => {
       for (const record of records) void transaction.send(OUTPUT, { value: nameOf(record) })
-      await transaction.sendOffsets(context ?? member.consumer)
+      await (context === null
+        ? transaction.sendOffsets(member.consumer, records.at(-1))
+        : transaction.sendOffsets(context))
       await member.act()
       if (member.strikes(this.#options.setup.isLoop ? 40 : 6)) throw new BadRecordError()
       this.#committing(call)

@@ -75,14 +75,13 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'timer-commits-running-record',
     focus,
-    what: 'A commit from a timer that an earlier handler started includes the record of the handler that is still running',
+    what: 'A commit from a timer that a handler has started includes the record of the handler that is still running',
     edits: [
       {
-        file: `${GROUP}/handlers.ts`,
-        from: 'const isShared = scope !== null && scope === lastScope',
-        to: 'const isShared: boolean = caller !== null',
+        file: `${GROUP}/group-member.ts`,
+        from: 'const { ofLoop } = this.deliveries',
+        to: 'const { ofLoop, ofCaller } = this.deliveries\n    if (ofCaller?.isRunning) ofCaller.markProcessed()',
       },
-      { file: `${GROUP}/handlers.ts`, from: 'caller.isExact = !isShared', to: '' },
     ],
   },
   {

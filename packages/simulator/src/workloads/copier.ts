@@ -120,7 +120,7 @@ export class Copier {
           const sent = batch.records().map(async ({ value, partition }) => {
             await transaction.send(to, { partition, value: `${COPY}${value}` })
           })
-          await Promise.all([...sent, transaction.sendOffsets(consumer)])
+          await Promise.all([...sent, transaction.sendOffsets(consumer, batch)])
           this.#mayMissTheOutcome()
         })
         events.count('copied')

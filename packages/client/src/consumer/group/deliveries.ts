@@ -9,8 +9,9 @@ import type { Client } from '../../client.ts'
 import type { FetchedBatch } from '../fetched-batch.ts'
 import type { Fetcher } from '../fetcher.ts'
 import type { BlockingRecords } from './blocking-records.ts'
-import { Delivery, type DeliveryHost } from './delivery.ts'
+import { Delivery, type DeliveryHost, type NamedWork } from './delivery.ts'
 import type { HandlerCall } from './handler-call.ts'
+import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import { Work } from './processing-timeout.ts'
@@ -18,26 +19,13 @@ import { Rewinds } from './rewinds.ts'
 import type { SessionLease } from './session-lease.ts'
 
 /**
- * The async context of a handler call. `consumer.commit()`, `sendOffsets(consumer)` and `leave()` use it to identify
- * the calling handler.
+ * The async context of a handler, by which `leave`, `ready` and `seek` avoid waiting for their own caller. It never
+ * decides which records are processed.
  */
 export interface Caller {
   /** The running handler call, or null after the call has ended. */
   call: HandlerCall | null
-  /**
-   * Whether the context belongs to this call alone. False while timers or promises of earlier calls may also run in it.
-   */
-  isExact: boolean
-  /** The delivery that a `for await` loop body is processing. Set until the loop requests the next record or batch. */
-  readonly received?: Delivery | null
 }
-
-/**
- * The number of initial handler calls or loop iterations that always get their own async context, which costs as much
- * as processing a small record. This is enough to detect most applications that use `consumer.commit()`. Later ones of
- * an auto-committing consumer may share one until the first `consumer.commit()`, which may then omit a handler's record.
- */
-export const EXCLUSIVE_CALLS_MIN = 10_000
 
 /** A call of `forEach` or `forEachBatch`, or a loop over records or batches. */
 export interface Reader {
@@ -88,19 +76,13 @@ export class Deliveries {
   /** Tracks the application's processing time while no reader is active. */
   #workOutsideReader = new Work()
   /** The record or batch at which a loop has exited, until the next delivery. */
-  #loopExit: { readonly delivery: Delivery; readonly nextOffset: number } | null = null
-  /** The delivery of the loop body that has called `leave`. */
-  #leavingBody: Delivery | null = null
+  #loopExit: NamedWork | null = null
   readonly rewinds: Rewinds
   /** Whether the reader is stopping. */
   #isDraining = false
   /** The partition whose handler has ended the last reader with an error, until its next delivery. */
   #failed: OwnedPartition | null = null
-  /** The handler calls that have called `leave`. */
-  readonly #leavingCalls = new Set<HandlerCall>()
   readonly callers = new AsyncValue<Caller>()
-  /** Whether the application has called `consumer.commit()`, whose result depends on the calling handler. */
-  needsCallers = false
   #reader: Reader = NO_READER
 
   constructor(options: DeliveriesOptions) {
@@ -111,7 +93,7 @@ export class Deliveries {
     this.#fetcher = fetcher
     this.#partitions = partitions
     this.rewinds = new Rewinds({ client, group: options.group, deliveries: this.#current, reader: () => this.#reader })
-    this.#host = { session, activeTime: client.activeTime, batchRecordsMax }
+    this.#host = { session, activeTime: client.activeTime, batchRecordsMax, doOthersWait: () => fetcher.probe() }
   }
 
   /** The batches that handlers of `forEach` and `forEachBatch` are processing. */
@@ -160,17 +142,28 @@ export class Deliveries {
     while (this.hasLostWork && !signal.aborted) await this.#deliveryEnded.wait({ signal }).catch(() => {})
   }
 
-  /** The partition of a loop's current record, unless the loop's body has called `leave`. */
-  get ofBusyLoop(): OwnedPartition | null {
-    return this.ofLoop === this.#leavingBody ? null : (this.ofLoop?.owned ?? null)
-  }
-
-  /** The partition of the record at which a loop has exited, unless the application has committed or sought since. */
-  get ofExitedLoop(): OwnedPartition | null {
+  /** The record or batch at which a loop has exited, unless the application has committed or sought since. */
+  get loopExit(): NamedWork | null {
     if (this.#loopExit === null) return null
     const { delivery, nextOffset } = this.#loopExit
-    const { owned, generation } = delivery
-    return owned.progress.generation !== generation || owned.progress.isDeclared(nextOffset) ? null : owned
+    const { progress } = delivery.owned
+    return progress.generation !== delivery.generation || progress.isDeclared(nextOffset) ? null : this.#loopExit
+  }
+
+  /** The deliveries with a record in progress, which the application has neither committed nor sent to a transaction. */
+  get unnamed(): Delivery[] {
+    return [...this.#current].filter(({ hasUnnamedWork }) => hasUnnamedWork)
+  }
+
+  /** Finds the work that ends before this offset, if it is in progress. */
+  find({ topic, partition, offset: nextOffset }: NewOffset): NamedWork | null {
+    const { isKeyed } = this.#reader
+    for (const delivery of this.#current) {
+      const { owned } = delivery
+      if (owned.topic === topic && owned.partition === partition && delivery.isAt(nextOffset, { isKeyed }))
+        return { delivery, nextOffset, isRunning: true }
+    }
+    return null
   }
 
   beginReading(reader: Reader): void {
@@ -191,39 +184,6 @@ export class Deliveries {
    */
   get ofCaller(): HandlerCall | null {
     return this.callers.value?.call ?? null
-  }
-
-  /** The running handler call that is certain to be the caller, or null. */
-  get ofExactCaller(): HandlerCall | null {
-    const caller = this.callers.value
-    return caller?.isExact === true && caller.call?.isRunning === true ? caller.call : null
-  }
-
-  /**
-   * The running handler calls that have called `leave`. A rebalance callback's async context cannot identify them,
-   * because that context belongs to whichever code called `leave` first.
-   */
-  get leavingCalls(): HandlerCall[] {
-    return [...this.#leavingCalls].filter(({ isRunning }) => isRunning)
-  }
-
-  /** Marks the record or batch of the calling handler or loop body as processed, because the caller commits. */
-  callerCommits(): void {
-    this.needsCallers = true
-    const call = this.ofExactCaller
-    const body = this.callers.value?.received
-    if (call?.isKeyed === false) call.markProcessed()
-    body?.confirm()
-    const delivery = call?.delivery ?? body
-    delivery?.progress.cancelRewind()
-  }
-
-  /** Records that `leave` was called from the current handler or loop body, if there is one. */
-  callerLeaves(): void {
-    this.#leavingBody ??= this.callers.value?.received ?? null
-    this.ofCaller?.leaves()
-    const call = this.ofExactCaller
-    if (call !== null) this.#leavingCalls.add(call)
   }
 
   /** Stops all deliveries. Each delivery ends once its records in progress are finished. */
@@ -271,6 +231,7 @@ export class Deliveries {
     if (delivery.isGivenUp && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const hasRest = owned.progress.end(delivery.lease, { isExhausted })
     if (hasRest) this.#fetcher.putBack(batch, { hasFailed: delivery.hasFailed })
+    this.#fetcher.spend(batch, delivery.busyMs)
     const isRewound = this.rewinds.deliveryEnded(delivery)
     owned.release()
     if (delivery.isShown) this.#fetcher.memory.keep(batch)
@@ -290,7 +251,7 @@ export class Deliveries {
   #exitLoop(delivery: Delivery): void {
     delivery.checkSession()
     const nextOffset = delivery.progress.yieldedOffset
-    if (nextOffset !== null) this.#loopExit = { delivery, nextOffset }
+    if (nextOffset !== null) this.#loopExit = { delivery, nextOffset, isRunning: false }
     delivery.progress.discardYielded()
   }
 

@@ -4,6 +4,7 @@
  */
 import { Notifier } from '@ottla/base'
 import type { ActiveTime } from '@ottla/base/time'
+import { VISIT_MS_MAX } from '../fetch-buffer.ts'
 import { BatchSlices, type ConsumerRecord, type FetchedBatch, type SingleRecords } from '../fetched-batch.ts'
 import type { Suspects } from './blocking-records.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -16,6 +17,17 @@ export interface DeliveryHost {
   readonly session: SessionLease
   readonly activeTime: ActiveTime
   readonly batchRecordsMax: number
+  /** Whether another partition has records, and no handler for them. */
+  readonly doOthersWait: () => boolean
+}
+
+/** A record or batch that the application has named in a commit: by itself, or by its handler's context. */
+export interface NamedWork {
+  readonly delivery: Delivery
+  /** The offset after the record or batch. */
+  readonly nextOffset: number
+  /** Whether its handler or loop body is still running. */
+  readonly isRunning: boolean
 }
 
 interface Parts {
@@ -38,6 +50,10 @@ export class Delivery extends Work {
   #firstOffset = -1
   #lastOffset = -1
   readonly #stalledBeforeMs: number
+  /** When the first record or batch was read, and when the other partitions were last considered. */
+  #beganMs = 0
+  #lookedMs = 0
+  #isTurnOver = false
   /** Whether the application may hold views of the batch's buffer. */
   #isShown = false
   #isExhausted = false
@@ -97,6 +113,35 @@ export class Delivery extends Work {
     if (this.isOpen) return true
     if (!this.#isDraining || this.isAborted) return false
     return this.lease.state !== 'void' && !this.progress.isPaused && this.#session.admitsRecord()
+  }
+
+  /** For how long the application has worked on the batch, in ms. */
+  get busyMs(): number {
+    return this.#lastOffset < 0 ? 0 : this.#session.checkedMs - this.#beganMs
+  }
+
+  /**
+   * Whether the rest of the batch must wait for the other partitions, which are considered once in `turnMs`. Called
+   * before each record or slice. Once true, it stays true.
+   */
+  isTurnOver(turnMs = VISIT_MS_MAX): boolean {
+    const nowMs = this.#session.checkedMs
+    if (this.#lastOffset >= 0 && !this.#isTurnOver && nowMs - this.#lookedMs >= turnMs) {
+      this.#lookedMs = nowMs
+      this.#isTurnOver = this.#lastOffset + 1 < this.batch.nextOffset && this.#host.doOthersWait()
+    }
+    return this.#isTurnOver
+  }
+
+  /** Whether a handler or a loop body has a record that is neither committed nor part of a transaction. */
+  get hasUnnamedWork(): boolean {
+    const isInProgress = this.isBusy || this.isBlockedByLeave || this.progress.yieldedOffset !== null
+    return isInProgress && !this.progress.isDeclared(this.#lastOffset + 1)
+  }
+
+  /** Whether the record before this offset is part of the latest call or iteration. With keys, of any call. */
+  isAt(nextOffset: number, { isKeyed }: { isKeyed: boolean }): boolean {
+    return nextOffset > (isKeyed ? this.lease.fromOffset : this.#firstOffset) && nextOffset <= this.#lastOffset + 1
   }
 
   get hasEnded(): boolean {
@@ -201,6 +246,7 @@ export class Delivery extends Work {
    */
   read(): ConsumerRecord | null {
     if (!this.isOpen) return null
+    if (this.#lastOffset < 0) this.#beginTurn()
     this.#records ??= this.batch.singly()
     const record = this.#records.next()
     if (record === null) this.#isExhausted = true
@@ -230,7 +276,7 @@ export class Delivery extends Work {
   nextRecord(): ConsumerRecord | null {
     this.confirm()
     this.progressed()
-    const record = this.read()
+    const record = this.isTurnOver() ? null : this.read()
     if (record !== null) this.progress.markYielded(this.lease, record.offset + 1)
     return record
   }
@@ -240,7 +286,8 @@ export class Delivery extends Work {
    * slice. Returns null after an interrupt. Throws RecordFormatError or DecompressionError.
    */
   nextBatch(splitOffsets: readonly number[] = []): FetchedBatch | null {
-    if (!this.isOpen) return null
+    if (!this.isOpen || this.isTurnOver()) return null
+    if (this.#lastOffset < 0) this.#beginTurn()
     this.#isShown = true
     const { batchRecordsMax } = this.#host
     if (splitOffsets.length > 0 || this.batch.recordCount > batchRecordsMax)
@@ -249,6 +296,16 @@ export class Delivery extends Work {
     this.#firstOffset = batch.fromOffset
     this.#lastOffset = batch.nextOffset - 1
     return batch
+  }
+
+  #beginTurn(): void {
+    this.#beganMs = this.#lookedMs = this.#session.checkedMs
+  }
+
+  /** Marks the record before this offset as processed. Without keys, that includes all earlier ones. */
+  markProcessed(nextOffset: number, { isKeyed }: { isKeyed: boolean }): void {
+    if (isKeyed) this.progress.processed(this.lease, nextOffset - 1)
+    else this.progress.processedBelow(this.lease, nextOffset)
   }
 
   /** Called when a result of `nextBatch` is processed. */

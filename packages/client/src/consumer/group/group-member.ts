@@ -25,7 +25,7 @@ import type { BlockingRecords } from './blocking-records.ts'
 import { ClassicMembership } from './classic-membership.ts'
 import { ConsumerMembership } from './consumer-membership.ts'
 import { Deliveries, type TakeOptions } from './deliveries.ts'
-import type { Delivery } from './delivery.ts'
+import type { Delivery, NamedWork } from './delivery.ts'
 import type { GroupStart } from './group-start.ts'
 import type { CallHost, HandlerCall } from './handler-call.ts'
 import {
@@ -42,6 +42,7 @@ import { OwnedPartitions } from './owned-partitions.ts'
 import { PartitionEnds } from './partition-ends.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
+import { warnOfFailureAtStop } from './retries.ts'
 import { SessionLease } from './session-lease.ts'
 import { TransactionOffsets } from './transaction-offsets.ts'
 
@@ -83,7 +84,10 @@ export class GroupMember implements CallHost {
   readonly #processing: ProcessingTimeout
   readonly #ending = new AbortController()
   readonly #running: Promise<void>
-  readonly #callbacks = new RebalanceCallbacks((error) => void this.#end(error))
+  readonly #callbacks = new RebalanceCallbacks((error) => {
+    if (this.#leaving !== null) warnOfFailureAtStop(this.#client, { group: this.#options.group, error })
+    void this.#end(error)
+  })
   #leaving: Promise<void> | null = null
   /** Resolves when the leaving member has finished its commits. No callback precedes that step. */
   readonly #committed = deferred<void>()
@@ -92,6 +96,8 @@ export class GroupMember implements CallHost {
   #hasReportedError = false
   /** The number of times that the member has lost its assignment. */
   #losses = 0
+  /** The delivery of a loop during whose current record `commit` was called. */
+  #commitsLater: Delivery | null = null
 
   /** Creates the member and starts joining the group. */
   constructor({ client, coordinator, options, protocol, start, blockingRecords }: GroupMemberOptions) {
@@ -151,6 +157,7 @@ export class GroupMember implements CallHost {
       commits: this.#commits,
       identity,
       isInCallback: () => this.#callbacks.isInside,
+      isLeaving: () => this.#leaving !== null,
       signal,
     })
     this.#processing = new ProcessingTimeout(client.ports.timers, {
@@ -220,21 +227,49 @@ export class GroupMember implements CallHost {
     }
   }
 
-  /** Commits the given offsets. By default, commits all processed records, and that of the calling handler or loop body. */
-  async commit(offsets?: readonly NewOffset[]): Promise<void> {
-    if (offsets !== undefined) return await this.#commitGiven(offsets)
-    if (!this.#callbacks.isInside) this.deliveries.callerCommits()
+  /**
+   * Commits the processed records. The caller may be the body of a loop, so the loop's record is committed too, once it
+   * is finished.
+   */
+  async commit(): Promise<void> {
+    const { ofLoop } = this.deliveries
+    if (ofLoop?.progress.yieldedOffset != null && !this.#callbacks.isInside) this.#commitsLater = ofLoop
     await this.#commitTracked(this.partitions.uncommitted(), 'processed')
   }
 
-  async commitCall({ delivery: { owned, isGivenUp }, isRunning }: HandlerCall): Promise<void> {
+  /** Called when a loop has finished a record or batch. Returns a promise if a commit has waited for that. */
+  iterationEnded(): Promise<void> | null {
+    const delivery = this.#commitsLater
+    if (delivery === null) return null
+    this.#commitsLater = null
+    if (delivery.hasEnded) return null
+    delivery.confirm()
+    return this.#commitOrReport([delivery.owned]).then(() => this.share.next() ?? undefined)
+  }
+
+  /** Commits the partition up to the offset after a record or batch that the application has named. */
+  async commitNamed(after: NewOffset): Promise<void> {
+    const { deliveries, partitions } = this
+    const work = deliveries.find(after)
+    if (work !== null) {
+      const { isKeyed } = deliveries.reader
+      if (isKeyed || after.offset >= (work.delivery.progress.doneOffset ?? 0))
+        work.delivery.markProcessed(after.offset, deliveries.reader)
+      return await this.commitWork(work)
+    }
+    // With keys, an earlier record may still be unprocessed.
+    const doneOffset = deliveries.reader.isKeyed ? partitions.get(after)?.progress.doneOffset : null
+    await this.commitGiven([{ ...after, offset: Math.min(after.offset, doneOffset ?? after.offset) }])
+  }
+
+  async commitWork({ delivery: { owned, isGivenUp }, isRunning }: NamedWork): Promise<void> {
     if (isGivenUp || !this.partitions.has(owned)) throw lostError(this.#options.group, owned)
     if (isRunning) owned.progress.cancelRewind()
     await this.#commitTracked(this.partitions.uncommitted([owned]), 'processed')
   }
 
   async sendOffsetsOfCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
-    return await this.transactionOffsets.ofCall(call, sending)
+    return await this.transactionOffsets.ofWork(call, sending)
   }
 
   /**
@@ -243,7 +278,7 @@ export class GroupMember implements CallHost {
    * replaces the timeout for the handlers.
    */
   async leave(deadline?: AbortSignal): Promise<void> {
-    this.deliveries.callerLeaves()
+    this.deliveries.ofCaller?.leaves()
     const awaited = this.#callbacks.isInside ? [] : this.deliveries.handled
     this.#leaving ??= this.#leave(new DisposedError('consumer'), { awaited, deadline })
     if (!this.#callbacks.isInside) await this.#leaving
@@ -263,7 +298,7 @@ export class GroupMember implements CallHost {
    * Commits the valid offsets before throwing an error for stale offsets, so that a lost partition does not block
    * commits for other partitions.
    */
-  async #commitGiven(offsets: readonly NewOffset[]): Promise<void> {
+  async commitGiven(offsets: readonly NewOffset[]): Promise<void> {
     const { valid, stale } = this.partitions.classify(offsets, { kind: 'given', aborted: this.deliveries.aborted })
     await this.#commitTracked(valid, 'given')
     if (stale[0] !== undefined) throw lostError(this.#options.group, stale[0])

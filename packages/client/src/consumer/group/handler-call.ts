@@ -1,10 +1,8 @@
 /**
- * One handler invocation and its context. A record in progress can be included in a commit or a transaction only by its
- * own handler call.
+ * One handler invocation and its context, which names the call's record or batch in a commit or a transaction.
  */
 import { UsageError } from '../../errors.ts'
-import type { Delivery } from './delivery.ts'
-import type { NewOffset } from './offset-requests.ts'
+import type { Delivery, NamedWork } from './delivery.ts'
 import type { OffsetSource, PendingCommit, SendOffsets } from './pending-commit.ts'
 
 /**
@@ -31,7 +29,7 @@ export interface HandlerContext {
 
 /** The operations of the group member that a handler call needs. */
 export interface CallHost {
-  commitCall(call: HandlerCall): Promise<void>
+  commitWork(work: NamedWork): Promise<void>
   sendOffsetsOfCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit>
 }
 
@@ -42,7 +40,7 @@ export interface CallSettings {
   readonly isKeyed: boolean
 }
 
-export class HandlerCall implements HandlerContext, OffsetSource {
+export class HandlerCall implements HandlerContext, NamedWork, OffsetSource {
   readonly attempt: number
   readonly #settings: CallSettings
   readonly #delivery: Delivery
@@ -73,7 +71,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   get commit(): () => Promise<void> {
     return async () => {
       if (this.#isRunning) this.markProcessed()
-      await this.#settings.host.commitCall(this)
+      await this.#settings.host.commitWork(this)
     }
   }
 
@@ -89,10 +87,6 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#isRunning
   }
 
-  get isKeyed(): boolean {
-    return this.#settings.isKeyed
-  }
-
   /** Whether the handler has called `leave`. */
   get isLeaving(): boolean {
     return this.#isLeaving
@@ -103,17 +97,11 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#controller !== null && this.#delivery.isAborted
   }
 
-  /**
-   * The offset to commit for the call's record. After a seek, this is the new position, or null if that position is
-   * already committed.
-   */
-  get offset(): NewOffset | null {
-    const { owned, lease, generation } = this.#delivery
-    if (owned.progress.generation !== generation) return owned.uncommitted()
-    return owned.offsetAt({ offset: this.#nextOffset, leaderEpoch: lease.leaderEpoch })
-  }
-
   async commitInTransaction(sending: SendOffsets): Promise<PendingCommit> {
+    if (sending.named !== undefined && sending.named.offset !== this.#nextOffset)
+      throw new UsageError(
+        'Cannot send offsets to a transaction: a context names its own record or batch, so omit the other one',
+      )
     if (!this.#isRunning && !this.#isProcessed)
       throw new UsageError(
         'Cannot send offsets to a transaction after the handler has failed: await the transaction in the handler',
@@ -125,9 +113,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   markProcessed(): void {
     if (this.#isProcessed) return
     this.#isProcessed = true
-    const { progress, lease } = this.#delivery
-    if (this.#settings.isKeyed) progress.processed(lease, this.#nextOffset - 1)
-    else progress.processedBelow(lease, this.#nextOffset)
+    this.#delivery.markProcessed(this.#nextOffset, this.#settings)
   }
 
   /** Records that the handler has called `leave`. Idempotent. */

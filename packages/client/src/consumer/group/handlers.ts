@@ -1,7 +1,7 @@
 /** Invokes a `forEach` or `forEachBatch` handler sequentially for the records of one delivery. */
 import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
-import { type Caller, type Deliveries, EXCLUSIVE_CALLS_MIN } from './deliveries.ts'
+import type { Caller, Deliveries } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'
 import { type CallSettings, HandlerCall, type HandlerContext } from './handler-call.ts'
 import { failedRecord, type Retries } from './retries.ts'
@@ -20,7 +20,6 @@ export interface HandlersOptions extends CallSettings {
 
 export class Handlers {
   readonly options: HandlersOptions
-  #exclusiveCallsLeft = EXCLUSIVE_CALLS_MIN
   /** Identifies the current turn of the event loop. Null until a call needs it. */
   #loopTurn: object | null = null
 
@@ -36,24 +35,19 @@ export class Handlers {
     let next: Promise<void> | null = null
     for (;;) {
       if (next !== null) await next
-      const record = delivery.read()
+      const record = delivery.isTurnOver() ? null : delivery.read()
       if (record === null) return
       next = null
       if (delivery.progress.isProcessedAhead(record.offset)) continue
       const call = this.newCall(delivery, record.offset)
       const scope = this.#sharingScope()
-      const isShared = scope !== null && scope === lastScope
+      if (caller === null || scope === null || scope !== lastScope) caller = this.enter(call)
       lastScope = scope
-      if (caller === null || !isShared) caller = this.enter(call)
       caller.call = call
-      caller.isExact = true
       try {
         const waiting = handler(record, call)
         // Await only if necessary, because the overhead of an await is comparable to processing a record.
-        if (typeof (waiting as PromiseLike<unknown> | undefined)?.then === 'function') {
-          caller.isExact = !isShared
-          await waiting
-        }
+        if (typeof (waiting as PromiseLike<unknown> | undefined)?.then === 'function') await waiting
         call.end()
         call.markProcessed()
         next = yieldIfDue()
@@ -123,23 +117,19 @@ export class Handlers {
 
   /** Enters the async context of the handler call, so that subsequent code is associated with that call. */
   enter(call: HandlerCall): Caller {
-    const caller = { call, isExact: true }
+    const caller = { call }
     this.options.deliveries.callers.enter(caller)
     return caller
   }
 
   /**
    * Returns the scope in which calls of a batch share an async context, or null if the call needs its own context.
-   * Creating a context costs as much as processing a small record, so calls in the same event loop turn share a context
-   * as long as the application uses only auto-commit. If such a call then awaits, `consumer.commit()` leaves its record
-   * to the next auto-commit, and a `leave` from an earlier call's timer does not wait for that call.
+   * Creating a context costs as much as processing a small record, so the calls of one turn of the event loop share it.
+   * A `leave` from a timer of an earlier one then does not wait for the last one, whose record comes again. A consumer
+   * that can use transactions shares none, because an aborted transaction rewinds it only from within a handler.
    */
   #sharingScope(): object | null {
-    const { isAutoCommitted, deliveries } = this.options
-    if (this.#exclusiveCallsLeft === 0)
-      return isAutoCommitted && !deliveries.needsCallers ? (this.#loopTurn ?? this.#beginLoopTurn()) : null
-    this.#exclusiveCallsLeft--
-    return null
+    return this.options.isAutoCommitted ? (this.#loopTurn ?? this.#beginLoopTurn()) : null
   }
 
   #beginLoopTurn(): object {

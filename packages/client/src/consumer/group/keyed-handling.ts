@@ -23,6 +23,13 @@ export interface KeyedHandlingOptions {
   readonly recordsMax: number
 }
 
+/**
+ * A turn that ends within a batch waits for its slowest call, while the other lanes are idle. So it lasts at least this
+ * long, in ms, and this many records for each lane.
+ */
+const TURN_MS_MIN = 1_000
+const TURN_RECORDS_MIN = 10
+
 interface Claim {
   readonly record: ConsumerRecord
   readonly key: string | undefined
@@ -39,6 +46,7 @@ export class KeyedHandling {
   /** Notified when there may be work for another lane, and when the last lane has ended. */
   readonly #lanesChanged = new Notifier()
   #laneCount = 0
+  #laneCountMax = 0
   #claimedCount = 0
   #unreadable: { readonly error: unknown } | null = null
 
@@ -63,6 +71,7 @@ export class KeyedHandling {
   #claim(): Claim | null {
     const { progress, lease } = this.#delivery
     while (this.#claimedCount < this.#options.recordsMax && this.#failures.length === 0) {
+      if (lease.claimed.length >= TURN_RECORDS_MIN * this.#laneCountMax && this.#delivery.isTurnOver(TURN_MS_MIN)) break
       const record = this.#read()
       if (record === null) break
       if (!progress.claim(lease, record.offset)) continue
@@ -94,7 +103,7 @@ export class KeyedHandling {
    */
   async #runLane(first: Claim): Promise<void> {
     const { handlers, handler } = this.#options
-    this.#laneCount++
+    this.#laneCountMax = Math.max(this.#laneCountMax, ++this.#laneCount)
     for (let claim: Claim | null = first; claim !== null && this.#delivery.admitsClaimed; claim = this.#after(claim)) {
       const { record } = claim
       const call = handlers.newCall(this.#delivery, record.offset)

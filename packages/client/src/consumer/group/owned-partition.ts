@@ -172,13 +172,10 @@ export class OwnedPartition implements GroupPartition {
     return this.progress.doneOffset
   }
 
-  /**
-   * Returns the offset to commit, or null if there is none. `withHanded` includes the records yielded to a `for await`
-   * loop.
-   */
-  uncommitted({ withHanded = false }: { withHanded?: boolean } = {}): NewOffset | null {
+  /** Returns the offset to commit, or null if there is none. */
+  uncommitted(): NewOffset | null {
     this.#catchUp()
-    const due = withHanded ? this.progress.uncommittedWithYielded() : this.progress.uncommitted()
+    const due = this.progress.uncommitted()
     return due === null ? null : this.offsetAt(due)
   }
 

@@ -78,7 +78,7 @@ test('offsets and leader epochs of a deleted topic are not committed after the t
   const lease = progress.begin(span(5, 9))!
   progress.markYielded(lease, 9)
   progress.topicRecreated()
-  assert.equal(progress.uncommittedWithYielded(), null)
+  assert.deepEqual([progress.uncommitted(), progress.yieldedOffset], [null, null])
   progress.end(lease, UNFINISHED)
   progress.drained({ offset: 0, leaderEpoch: -1 })
   assert.deepEqual(progress.uncommitted(), { offset: 0, leaderEpoch: -1 })
@@ -184,11 +184,11 @@ function run(script: string) {
  * partition.
  */
 function stateOf({ progress, lease }: ReturnType<typeof run>): string {
-  const [own, yielded] = [progress.uncommitted(), progress.uncommittedWithYielded()].map((one) =>
-    one === null ? 'nothing' : `${one.offset}@${one.leaderEpoch}`,
-  )
+  const due = progress.uncommitted()
+  const own = due === null ? 'nothing' : `${due.offset}@${due.leaderEpoch}`
+  const yielded = progress.isLost ? null : progress.yieldedOffset
   const flags = {
-    [`yielded ${yielded}`]: yielded !== own,
+    [`yielded ${yielded}`]: yielded !== null,
     [`${lease?.state}`]: lease !== null && lease.state !== 'void',
     late: lease?.isProcessedLate,
     dirty: progress.hasUncommittedRecords,
@@ -228,7 +228,7 @@ for (const [rule, script, results, state] of [
   ['a batch below the offset moves it back', 'begin 2 4', [2], '2@7, open'],
   ['a batch below a commit in doubt permits a lower commit', 'doubt 9, begin 2 4', [2], '2@7, open'],
   ['a batch at the offset does not', 'doubt 9, begin 5 9', [5], 'nothing, open'],
-  ['a yielded record is committed only on request', 'begin 5 9, yield 6', [5], 'nothing, yielded 6@8, open, dirty'],
+  ['a yielded record is committed only on request', 'begin 5 9, yield 6', [5], 'nothing, yielded 6, open, dirty'],
   ['a yielded record is processed when the loop continues', 'begin 5 9, yield 6, confirm', [5], '6@8, open, dirty'],
   ['a pause interrupts the lease', 'begin 5 9, pause', [5], 'nothing, interrupted, paused'],
   ['a pause does not revive a void lease', 'begin 5 9, seek 5, pause, resume, process 7', [5], 'nothing, late'],

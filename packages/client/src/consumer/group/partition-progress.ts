@@ -49,8 +49,7 @@ export class PartitionProgress {
   #doneOffset: number | null = null
   #leaderEpoch = -1
   /**
-   * The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or
-   * its body commits.
+   * The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues.
    */
   #yielded: StoredOffset | null = null
   /** An offset that is equivalent to the committed offset, because there are no records between the two. */
@@ -374,11 +373,6 @@ export class PartitionProgress {
     const offset = this.#doneOffset
     if (offset === null || this.isLost || !this.group.needs(offset)) return null
     return { offset, leaderEpoch: this.#leaderEpoch }
-  }
-
-  /** Like `uncommitted`, but includes the records yielded to a `for await` loop. */
-  uncommittedWithYielded(): StoredOffset | null {
-    return this.#yielded === null || this.isLost ? this.uncommitted() : this.#yielded
   }
 
   /** After a rewind, the fetcher also returns records that a retry of the transaction has committed meanwhile. */

@@ -21,6 +21,10 @@ export interface SendOffsets {
   readonly send: (group: GroupOffsets) => Promise<void>
   /** The offsets that the application passed explicitly. */
   readonly given: readonly NewOffset[] | undefined
+  /** The offset after the record or batch that the application has named. */
+  readonly named: NewOffset | undefined
+  /** Whether the transaction is tied to this input. */
+  readonly carries: (input: TransactionInput) => boolean
   /** Ties the consumer's records to the transaction's outcome, even if their offsets cannot be sent. */
   readonly carry: (input: TransactionInput) => void
 }

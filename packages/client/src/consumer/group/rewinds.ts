@@ -63,7 +63,7 @@ export class Rewinds {
     if (delivery.hasFailed || delivery.isHalved || count === 1) return true
     const { client, group } = this.#options
     const describe = (): string =>
-      `${count} transactions have aborted at offset ${progress.doneOffset} of "${topic}-${partition}", and the partition waits until one commits. To skip the records, call commit()`
+      `${count} transactions have aborted at offset ${progress.doneOffset} of "${topic}-${partition}", and the partition waits until one commits. To skip the records, call commit(record) or context.commit()`
     delivery.pauseMs = retryBackoffMs(client, { group, count, describe })
     return true
   }

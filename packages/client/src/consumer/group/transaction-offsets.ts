@@ -4,8 +4,8 @@
  * Each offset has only one writer at a time. The transaction of a handler call therefore includes only the offset of
  * its own partition, and only a member that processes one partition at a time sends the offsets of all partitions.
  * Offsets are rejected if their partition has moved to another member. The offsets cover exactly the records that were
- * processed at the time of the call. If that set of records is unknown, or can no longer be committed, the call
- * rejects.
+ * processed at the time of the call, and the work that it names. If the transaction may have the output of other
+ * records, or these can no longer be committed, the call rejects.
  */
 import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -13,8 +13,8 @@ import type { Client, TransactionInput } from '../../client.ts'
 import { UsageError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'
 import type { Deliveries } from './deliveries.ts'
-import type { HandlerCall } from './handler-call.ts'
-import { type GroupPartition, groupError, lostError, type MemberIdentity } from './membership.ts'
+import type { NamedWork } from './delivery.ts'
+import { type GroupPartition, groupError, lostError, type MemberIdentity, partitionKey } from './membership.ts'
 import type { OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -36,6 +36,7 @@ export interface TransactionOffsetsOptions {
   readonly identity: () => MemberIdentity
   /** Whether the caller is a rebalance callback. */
   readonly isInCallback: () => boolean
+  readonly isLeaving: () => boolean
   readonly signal: AbortSignal
 }
 
@@ -44,7 +45,7 @@ type Choose = (attempt: { readonly hasAllTopics: boolean }) => readonly (NewOffs
 
 export class TransactionOffsets {
   readonly #options: TransactionOffsetsOptions
-  readonly #allPartitions = this.#inputOf([], () => this.#options.partitions.all)
+  readonly #allPartitions = this.#inputOf(null, () => this.#options.partitions.all)
 
   constructor(options: TransactionOffsetsOptions) {
     this.#options = options
@@ -58,49 +59,41 @@ export class TransactionOffsets {
     for (const carry of this.#options.client.openTransactions) carry(this.#allPartitions)
   }
 
-  /** Sends the offset of the record or batch that the handler is processing. */
-  async ofCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
-    const { owned } = call.delivery
-    this.#checkUsage({ isKeyed: call.isKeyed, ...sending })
-    this.#carry(sending, { calls: [call], partitions: () => [owned] })
+  /** Sends the offset after one record or batch. */
+  async ofWork(work: NamedWork, sending: SendOffsets): Promise<PendingCommit> {
+    const { owned } = work.delivery
+    this.#checkUsage(sending)
+    this.#carry(sending, { work, partitions: () => [owned] })
     if (sending.given === undefined) this.#checkNoneIsDiscarded([owned])
     return await this.#commit(sending, () => {
       if (!this.#options.partitions.has(owned)) throw this.#lost(owned)
-      return [this.#offsetOf(call, sending)]
+      return [this.#offsetOf(work, sending)]
     })
   }
 
-  /**
-   * Sends the offsets of all processed records, of the records yielded to a `for await` loop, and of the calling
-   * handler's record or batch.
-   */
+  /** Sends the offsets of all processed records, and of the work that the call names. */
   async ofMember(sending: SendOffsets): Promise<PendingCommit> {
     const { partitions, deliveries, isInCallback } = this.#options
-    const { reader } = deliveries
-    const handler = isInCallback() ? null : deliveries.ofExactCaller
-    const calls = handler === null ? (isInCallback() ? deliveries.leavingCalls : []) : [handler]
-    if (handler !== null && reader.concurrency > 1) return await this.ofCall(handler, sending)
-    this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
-    if (handler === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
-    this.#carry(sending, { calls, partitions: () => partitions.all })
+    this.#checkUsage(sending)
+    const work = this.#namedWork(sending)
+    if (work !== null && deliveries.reader.concurrency > 1 && !isInCallback()) return await this.ofWork(work, sending)
+    this.#carry(sending, { work, partitions: () => partitions.all })
     // Only the handler or loop body whose transaction was aborted can still retry it.
     if (isInCallback()) deliveries.rewinds.rewindIdle()
     if (sending.given === undefined) {
       this.#checkNoneIsDiscarded(partitions.all)
-      this.#checkNoneComesAgain()
+      this.#checkNoneIsUnnamed(work)
+      this.#checkNoneIsRewound()
     }
-    // A rebalance callback may run concurrently with the body of a `for await` loop, just as it may with a handler.
-    const ofBusyLoop = isInCallback() ? deliveries.ofBusyLoop : null
-    const callOf = new Map(calls.map((call) => [call.delivery.owned, call]))
     // Another handler's open transaction, on another producer, may contain a later offset, which this transaction would
     // overwrite.
     const isSuperseded = (owned: OwnedPartition): boolean =>
-      owned.progress.isBehindTransaction && deliveries.handled.some((one) => one.owned === owned)
+      owned.progress.isBehindTransaction && deliveries.inProgress.includes(owned)
     // The offsets are captured now, because handlers may process more records between two attempts, and the transaction
     // does not contain the output of those records.
     const atCall = partitions.all.map((owned) => ({
       owned,
-      offset: isSuperseded(owned) ? null : owned.uncommitted({ withHanded: owned !== ofBusyLoop }),
+      offset: isSuperseded(owned) ? null : owned.uncommitted(),
       generation: owned.progress.generation,
       hasRecords: owned.progress.hasUncommittedRecords,
     }))
@@ -115,8 +108,7 @@ export class TransactionOffsets {
       if (gone !== null) throw this.#lost(gone)
       return atCall.map(({ owned, offset, generation, hasRecords }) => {
         if (!partitions.has(owned)) return null
-        const call = callOf.get(owned)
-        if (call !== undefined) return this.#offsetOf(call, sending)
+        if (owned === work?.delivery.owned) return this.#offsetOf(work, sending)
         if (owned.progress.generation === generation) return hasAllTopics || hasRecords ? offset : null
         if (hasRecords && sending.given === undefined) throw this.#moved(owned)
         return null
@@ -125,33 +117,65 @@ export class TransactionOffsets {
   }
 
   /**
-   * Returns the offset that the call commits. After a seek, this is the new position. Later records may advance the
-   * offset once the call has ended.
+   * Returns the record or batch that the call names. A transaction inside which a loop has read names that loop's
+   * record, because the two share their outcome.
    */
-  #offsetOf(call: HandlerCall, { given }: SendOffsets): NewOffset | null {
-    const { owned, generation, isGivenUp } = call.delivery
-    if (isGivenUp) throw this.#lost(owned)
-    if (given === undefined && !call.isRunning && owned.progress.generation !== generation) throw this.#moved(owned)
-    return call.offset
+  #namedWork({ named, given, carries }: SendOffsets): NamedWork | null {
+    const { deliveries } = this.#options
+    if (named === undefined) {
+      const { ofLoop: delivery } = deliveries
+      const nextOffset = delivery?.progress.yieldedOffset ?? null
+      if (nextOffset === null || given !== undefined || !carries(this.#allPartitions)) return null
+      return { delivery: delivery!, nextOffset, isRunning: true }
+    }
+    const { loopExit } = deliveries
+    const isExit =
+      loopExit?.nextOffset === named.offset && partitionKey(loopExit.delivery.owned) === partitionKey(named)
+    const work = isExit ? loopExit : deliveries.find(named)
+    if (work !== null) return work
+    throw this.#misused(
+      `the record at offset ${named.offset - 1} of "${named.topic}-${named.partition}" is not in progress; pass explicit offsets`,
+    )
   }
 
-  /** Outside a handler or loop body, explicit offsets belong to an application that keeps its output for a retry. */
+  /**
+   * Returns the offset after the work. After a seek, this is the new position, or null if that is already committed.
+   * Later records may advance it once the work has ended.
+   */
+  #offsetOf({ delivery, nextOffset: offset, isRunning }: NamedWork, { given }: SendOffsets): NewOffset | null {
+    const { owned, lease, generation, isGivenUp } = delivery
+    if (isGivenUp) throw this.#lost(owned)
+    if (owned.progress.generation === generation) return owned.offsetAt({ offset, leaderEpoch: lease.leaderEpoch })
+    if (given === undefined && !isRunning) throw this.#moved(owned)
+    return owned.uncommitted()
+  }
+
+  /**
+   * Outside a handler or loop body, explicit offsets belong to an application that keeps its output for a retry. A
+   * transaction may be that of a loop's body if it covers the loop's record, or aborts before that record is finished.
+   */
   #carry(
     { carry, given }: SendOffsets,
-    { calls, partitions }: { calls: readonly HandlerCall[]; partitions: () => OwnedPartition[] },
+    { work, partitions }: { work: NamedWork | null; partitions: () => OwnedPartition[] },
   ): void {
-    const isInside =
-      calls.some(({ isRunning }) => isRunning) || this.#options.deliveries.callers.value?.received != null
-    if (given === undefined) carry(this.#inputOf(calls, partitions))
-    else if (isInside) carry(this.#inputOf(calls, () => this.#options.partitions.find(given)))
+    const { deliveries } = this.#options
+    if (given === undefined) return carry(this.#inputOf(work, partitions))
+    const ofGiven = (): OwnedPartition[] => this.#options.partitions.find(given)
+    const call = work ?? deliveries.ofCaller
+    if (call?.isRunning === true) return carry(this.#inputOf(call, ofGiven))
+    const progress = deliveries.ofLoop?.progress
+    const nextOffset = progress?.yieldedOffset ?? null
+    if (nextOffset === null) return
+    const isCovered = given.some((one) => deliveries.find(one) !== null)
+    carry(this.#inputOf(null, () => (isCovered || progress!.yieldedOffset === nextOffset ? ofGiven() : [])))
   }
 
   /** A handler can be aborted after it has sent its offsets, so the transaction checks that again before it commits. */
-  #inputOf(calls: readonly HandlerCall[], carried: () => OwnedPartition[]): TransactionInput {
-    const running = calls.filter(({ isRunning }) => isRunning).map(({ delivery }) => delivery)
+  #inputOf(work: NamedWork | null, carried: () => OwnedPartition[]): TransactionInput {
+    const running = work?.isRunning === true && this.#options.deliveries.reader.callsHandlers ? work.delivery : null
     return {
       check: () => {
-        for (const { isGivenUp, owned } of running) if (isGivenUp) throw this.#lost(owned)
+        if (running?.isGivenUp === true) throw this.#lost(running.owned)
       },
       abort: () => {
         for (const { progress } of carried()) progress.transactionAborted()
@@ -159,20 +183,14 @@ export class TransactionOffsets {
       rewind: () =>
         this.#options.deliveries.rewinds.add(
           carried().filter(({ progress }) => progress.needsRewind),
-          { isOfHandler: running.length > 0 },
+          { isOfHandler: running !== null },
         ),
     }
   }
 
-  /** Rejects a transaction that may contain the output of records which are about to be delivered again. */
-  #checkNoneComesAgain(): void {
+  /** Rejects a transaction that may contain the output of records which an aborted one has taken back. */
+  #checkNoneIsRewound(): void {
     const { group, deliveries } = this.#options
-    const exited = deliveries.ofExitedLoop
-    if (exited !== null)
-      throw new UsageError(
-        `Cannot send offsets of group "${group}" to a transaction: a loop has exited at a record of "${exited.topic}-${exited.partition}", ` +
-          'which will be delivered again; call sendOffsets before you break, or pass explicit offsets',
-      )
     const rewound = deliveries.rewinds.takeDoubtful()
     if (rewound === undefined) return
     throw groupError(
@@ -182,27 +200,35 @@ export class TransactionOffsets {
     )
   }
 
-  #checkUsage({ isKeyed, given }: SendOffsets & { isKeyed: boolean }): void {
-    const { group, isAutoCommitted } = this.#options
-    const what = `Cannot send offsets of group "${group}" to a transaction`
-    if (isAutoCommitted) throw new UsageError(`${what}: join with autoCommit: false`)
+  #checkUsage({ given }: SendOffsets): void {
+    const { isAutoCommitted, deliveries } = this.#options
+    const { isKeyed } = deliveries.reader
+    if (isAutoCommitted) throw this.#misused('join with autoCommit: false')
     if (!isKeyed || given !== undefined) return
     const reason = 'with concurrency { keys }, records complete out of order, which a single offset cannot represent'
-    throw new UsageError(`${what}: ${reason}; set concurrency to a number of partitions`)
+    throw this.#misused(`${reason}; set concurrency to a number of partitions`)
   }
 
   /**
-   * Rejects a call from outside the running handler. If the caller is a task that the handler awaits, the transaction
-   * contains the output of the handler's record; if the caller is a timer, the transaction does not. The two cases
-   * cannot be distinguished, and a wrong guess would duplicate or lose the record. The check does not apply to a
-   * rebalance callback, which is never such a task, or to a member that has left, which fails with its own error.
+   * Rejects a transaction that may have the output of an unfinished record, because a wrong guess would duplicate or lose
+   * that record. Two callers cannot be its handler or loop body: the callback of a rebalance, and code outside
+   * concurrent handlers, which could never commit if it had to wait for all of them. A member that has left fails with
+   * its own error.
    */
-  #checkNoHandlerRuns(): void {
-    const { group, deliveries, isInCallback, signal } = this.#options
-    if (isInCallback() || signal.aborted || !deliveries.handled.some(({ isBusy }) => isBusy)) return
-    throw new UsageError(
-      `Cannot send offsets of group "${group}" to a transaction from outside the running handler: ` +
-        "the client cannot determine whether the transaction includes the record being processed; pass the handler's context or explicit offsets",
+  #checkNoneIsUnnamed(work: NamedWork | null): void {
+    const { deliveries, isInCallback, isLeaving, signal } = this.#options
+    const exited = deliveries.loopExit?.delivery.owned
+    if (exited !== undefined && work === null)
+      throw this.#misused(
+        `a loop has exited at a record of "${exited.topic}-${exited.partition}", which will be delivered again; ` +
+          'call sendOffsets before you break, or name that record: sendOffsets(consumer, record)',
+      )
+    const isOutside = isInCallback() ? !isLeaving() : deliveries.reader.concurrency > 1 && deliveries.ofCaller === null
+    const owned = deliveries.unnamed.find((one) => one !== work?.delivery && !one.isGivenUp)?.owned
+    if (owned === undefined || isOutside || signal.aborted) return
+    throw this.#misused(
+      `a record of "${owned.topic}-${owned.partition}" is in progress; if the transaction has its output, name that ` +
+        'record or batch: sendOffsets(consumer, record). Otherwise pass explicit offsets',
     )
   }
 
@@ -253,6 +279,10 @@ export class TransactionOffsets {
         await pause(backoffMs(failures, { backoff, random: ports.random }), { timers: ports.timers, signal })
       }
     }
+  }
+
+  #misused(reason: string): UsageError {
+    return new UsageError(`Cannot send offsets of group "${this.#options.group}" to a transaction: ${reason}`)
   }
 
   #moved({ topic, partition }: GroupPartition): ProtocolError {
