@@ -14,9 +14,7 @@ test('a TypedTopic in the place of a name is rejected with the right form', () =
     const topics = /TypedTopic "t": write topics: \[topic.name\]/
     for (const [call, advice] of [
       [() => kafka.send(topic, { value: {} as never }), /write topic.send\(kafka, record\)/],
-      [() => kafka.consumer({ group: 'g', topics: [topic] }), topics],
-      [() => kafka.consumer({ group: 'g', topics: topic }), topics],
-      [() => kafka.bulkConsumer({ group: 'g', topics: [topic] }), topics],
+      [() => kafka.consumer({ group: 'g', topics: topic }), /write topics: \[topic\]/],
       [() => kafka.shareConsumer({ group: 'g', topics: [topic] }), topics],
       [() => kafka.reader({ assignments: [{ topic, partition: 0, from: 'beginning' }] }), /write topic.name/],
       [async () => kafka.queue(topic, TEXT), /write kafka.queue\(topic.name, /],

@@ -12,6 +12,7 @@ import { type Client, type ClientOptions, type ClientPart, openClient } from './
 import { AssignedConsumer, type AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
 import { BulkConsumer } from './consumer/bulk/bulk-consumer.ts'
 import type { BulkConsumerOptions } from './consumer/bulk/bulk-consumer-options.ts'
+import type { DecodedPart, DecodingTopic, WithTopics } from './consumer/decoding.ts'
 import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import { ShareConsumer, type ShareConsumerOptions } from './consumer/share-consumer.ts'
@@ -136,11 +137,21 @@ export class Kafka {
   }
 
   /** Joins a group: see GroupConsumer.join. */
+  consumer<Topic extends string | DecodingTopic>(
+    options: WithTopics<GroupConsumerOptions, Topic>,
+    abort?: { signal?: AbortSignal },
+  ): Promise<GroupConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
+  consumer(options: GroupConsumerOptions, abort?: { signal?: AbortSignal }): Promise<GroupConsumer>
   async consumer(options: GroupConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<GroupConsumer> {
     return await GroupConsumer.join(await this.#clientToConsume(), options, abort)
   }
 
   /** Joins a group, to handle many records of all assigned partitions in each call: see BulkConsumer. */
+  bulkConsumer<Topic extends string | DecodingTopic>(
+    options: WithTopics<BulkConsumerOptions, Topic>,
+    abort?: { signal?: AbortSignal },
+  ): Promise<BulkConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
+  bulkConsumer(options: BulkConsumerOptions, abort?: { signal?: AbortSignal }): Promise<BulkConsumer>
   async bulkConsumer(options: BulkConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<BulkConsumer> {
     return await BulkConsumer.join(await this.#clientToConsume(), options, abort)
   }

@@ -55,7 +55,7 @@ for (const kind of ['consumer', 'bulkConsumer'] as const) {
     runApplication(async (application) => {
       const { time } = application
       const { kafka, warnings, member } = await filled(t, application)
-      const consumer = await kafka[kind](member)
+      const consumer = await kafka[kind as 'consumer'](member)
       const counts = { stored: 0, dead: 0 }
       let upAtMs: number | undefined
       const insert = (records: unknown): void => {
@@ -77,7 +77,7 @@ for (const kind of ['consumer', 'bulkConsumer'] as const) {
       const forms = ['dead', { topic: 'dead' }, { producer: kafka }, { producer: kafka, topic: '' }]
       for (const deadLetters of [...forms, { producer: kafka.producer(), topic: 'dead' }]) {
         await using own = application.open()
-        const consumer = await own[kind](member)
+        const consumer = await own[kind as 'consumer'](member)
         const ended = consumer.forEach(fail, { deadLetters: deadLetters as never })
         await assert.rejects(ended, /^TypeError: Invalid deadLetters .*: write/)
       }
@@ -93,7 +93,7 @@ for (const [kind, method, place] of [
     test(`${kind}.${method} with ${attempts} attempts names the failed offsets, and leaves the error as it is`, (t) =>
       runApplication(async (application) => {
         const { kafka, warnings, member } = await filled(t, application)
-        const consumer = (await kafka[kind](member)) as Awaited<ReturnType<typeof kafka.consumer>>
+        const consumer = await kafka[kind as 'consumer'](member)
         const error = Object.freeze(new Error('no JSON'))
         await assert.rejects(
           consumer[method](() => Promise.reject(error), { attempts }),

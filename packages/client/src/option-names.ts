@@ -80,6 +80,7 @@ const MEMBER = {
   topics: true,
   pattern: true,
   matchedBy: false,
+  filter: true,
   autoCreateTopics: true,
   protocol: true,
   assignors: true,

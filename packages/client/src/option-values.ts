@@ -79,7 +79,9 @@ const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
 
 /** Throws RangeError. An option that is undefined or null is treated as omitted. */
 export function checkValues(of: string, options: object): void {
-  for (const topic of [(options as Options)['topics']].flat()) rejectTypedTopic(topic, 'write topics: [topic.name]')
+  const { topics } = options as Options
+  const advice = of === 'ShareConsumer.join' ? 'write topics: [topic.name]' : 'write topics: [topic]'
+  for (const topic of [topics].flat()) rejectTypedTopic(topic, advice)
   for (const [name, check] of Object.entries(CHECKS[of] ?? {})) checkValue(name, options as Options, check)
 }
 
@@ -88,7 +90,7 @@ export function rejectTypedTopic(given: unknown, advice: string): void {
   if (isTypedTopic(given)) throw new TypeError(`Expected a name, but got the TypedTopic "${given.name}": ${advice}`)
 }
 
-function isTypedTopic(given: unknown): given is { readonly name: string } {
+export function isTypedTopic(given: unknown): given is { readonly name: string } {
   return typeof given === 'object' && given !== null && 'name' in given && 'formats' in given
 }
 

@@ -59,6 +59,8 @@ export type {
   ConsumerHealth,
   ConsumerRecord,
   DeadLetterOptions,
+  DecodedPart,
+  DecodingTopic,
   FetchedBatch,
   FetchOptions,
   ForEachOptions,
@@ -67,8 +69,10 @@ export type {
   HandlerContext,
   NewOffset,
   PartitionLag,
+  RecordOrBatch,
   SeekTarget,
   ShareRecord,
+  WithTopics,
 } from '@ottla/client/consumer'
 export {
   AssignedConsumer,

@@ -205,7 +205,7 @@ for (const [name, handle] of Object.entries(COMMITS)) {
         const { kafka, consumer, committed } = await member(application, { autoCommit: false, onRevoked })
         void consumer.forEachBatch(
           async (batch, context) => {
- const { topic, partition, nextOffset: offset } = batch
+            const { topic, partition, nextOffset: offset } = batch
             const { signal } = context
             const producer = await kafka.producer({ transactionalId: `copy-${partition}` })
             const work = (): Promise<void> =>

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, END, nextFixture, partitionsOf, take } from '../testing/group-fixture.ts'
+import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -27,14 +28,14 @@ async function member(
 async function failAt(
   fixture: Fixture & { consumer: GroupConsumer },
   failing: number,
-  first = () => {},
+  first = (_: ConsumerRecord) => {},
 ): Promise<number[]> {
   const seen: number[] = []
-  const reading = fixture.consumer.forEach(async ({ offset }) => {
-    seen.push(offset)
+  const reading = fixture.consumer.forEach(async (record) => {
+    seen.push(record.offset)
     await fixture.time.sleep(10)
-    if (offset !== failing) return
-    first()
+    if (record.offset !== failing) return
+    first(record)
     throw FAILURE
   })
   await assert.rejects(settled(fixture.time, reading, 5000), (error) => error === FAILURE)
@@ -95,7 +96,7 @@ test('forEach: a failed record is committed neither by commit() nor by leave()',
 
 test('forEach: does not redeliver a record that the handler committed before failing', async () => {
   const fixture = await member({ autoCommit: false })
-  await failAt(fixture, 1, () => void fixture.consumer.commit())
+  await failAt(fixture, 1, (record) => void fixture.consumer.commit(record))
   assert.equal(fixture.committed.get(0), 2)
   assert.deepEqual(await rest(fixture), [2, 3, 4, 5])
   await settled(fixture.time, fixture.consumer.leave(), 1000)
@@ -235,7 +236,7 @@ test('forEach: leave() gives up on a hung handler, and does not wait for the han
 
 for (const [program, workMs, expected] of [
   ['fast', 10, ['0:0-2', '0:3-5', '1:0-5', '2:0-5']],
-  ['slow', 10_000, ['0:0-2', '0:3-5', '1:0-2', '1:3-5', '2:0-2', '2:3-5']],
+  ['slow', 10_000, ['0:0-2', '1:0-2', '2:0-2', '0:3-5', '1:3-5', '2:3-5']],
 ] as const) {
   test(`forEachBatch: buffered batches are ${workMs < 1000 ? 'merged' : 'not merged'} for a ${program} handler`, async () => {
     const fixture = await classicFixture()

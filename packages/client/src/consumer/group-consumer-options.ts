@@ -2,6 +2,7 @@
 
 import type { Backoff } from '../retry.ts'
 import type { FetchOptions } from './fetch-options.ts'
+import type { ConsumerRecord } from './fetched-batch.ts'
 import type { AssignorName } from './group/classic-assignors.ts'
 import type { DeadLetterOptions } from './group/dead-letters.ts'
 import type { GroupPartition, Subscription } from './group/membership.ts'
@@ -10,11 +11,17 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   readonly group: string
   /**
    * The topics to subscribe to. A topic that does not exist yet is consumed once it is created. Set either `topics` or
-   * `pattern`.
+   * `pattern`. With a TypedTopic in the place of a name, its records arrive decoded. One that cannot be decoded fails
+   * with DecodingError, as if the handler or the loop's body had thrown that.
    */
   readonly topics?: readonly string[]
   /** A regular expression that must match the whole topic name. Internal topics are excluded. */
   readonly pattern?: string
+  /**
+   * Returns whether the application gets a record. It sees the bytes, before they are decoded. A record that it rejects
+   * counts as processed.
+   */
+  readonly filter?: (record: ConsumerRecord) => boolean
   /** The patterns by which the caller has found some of the `topics`. @internal */
   readonly matchedBy?: readonly RegExp[]
   /**
@@ -103,7 +110,7 @@ export type SeekTarget = number | 'beginning' | 'end' | { readonly timestampMs: 
 export interface KeyedConcurrency {
   /**
    * The maximum number of records in progress per partition, including those that wait for an earlier record with the
-   * same key. Records without a key are unordered.
+   * same key. So this many consecutive records of one key hold back the others. Records without a key are unordered.
    */
   readonly keys: number
   /** How many partitions are processed at the same time. Default: 1. */

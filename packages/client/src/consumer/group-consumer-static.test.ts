@@ -5,7 +5,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { metadataResponse, settled } from '../testing/fake-broker.ts'
-import { classicFixture, nextFixture, take } from '../testing/group-fixture.ts'
+import { classicFixture, nextFixture, partitionsOf, take } from '../testing/group-fixture.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 
 const STATIC = { groupInstanceId: 'i', autoCommit: { everyMs: 1e9 }, processingTimeoutMs: 1e9 }
@@ -37,6 +37,7 @@ test('classic: a static member does not leave the group, and resumes its partiti
   const first = await fixture.join(STATIC)
   assert.deepEqual(fixture.happened(), ['join new as i', 'sync 1', 'assigned 0,1,2'])
   const records = first.records()
+  first.pause(partitionsOf(1, 2))
   for (const expected of ['0:0', '0:1', '0:2']) assert.equal(await take(fixture, records), expected)
   await settled(fixture.time, first.leave(), 1000)
   assert.deepEqual(fixture.happened(), ['commit 0@2 1@0 2@0 as 1', 'revoked 0,1,2'])
@@ -70,6 +71,7 @@ test('consumer protocol: a static member leaves temporarily, and rejoins with an
   const fixture = await nextFixture()
   const first = await fixture.join(STATIC)
   const records = first.records()
+  first.pause(partitionsOf(1, 2))
   for (const expected of ['0:0', '0:1', '0:2']) assert.equal(await take(fixture, records), expected)
   fixture.happened()
   await settled(fixture.time, first.leave(), 1000)

@@ -12,8 +12,9 @@ import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
 import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
-import { checkGroupTimeouts } from '../option-values.ts'
+import { checkGroupTimeouts, isTypedTopic } from '../option-values.ts'
 import { checkEach, checkNames, NO_OPTIONS, PARTITION, SIGNAL } from '../unknown-options.ts'
+import { type DecodedPart, Decoding, type DecodingTopic, type WithTopics } from './decoding.ts'
 import { FETCH_DEFAULTS } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BlockingRecords } from './group/blocking-records.ts'
@@ -28,7 +29,7 @@ import {
 import { groupProtocol } from './group/group-protocol.ts'
 import { GroupStart } from './group/group-start.ts'
 import type { HandlerContext } from './group/handler-call.ts'
-import { Handlers } from './group/handlers.ts'
+import { type Handler, Handlers } from './group/handlers.ts'
 import { KeyedHandling } from './group/keyed-handling.ts'
 import type { GroupPartition } from './group/membership.ts'
 import { isOffsets, offsetAfter, type RecordOrBatch } from './group/named-work.ts'
@@ -74,7 +75,7 @@ interface Processing {
 }
 
 /** A member of a consumer group. The group assigns it partitions, and stores its committed offsets. */
-export class GroupConsumer {
+export class GroupConsumer<Value = Buffer, Key = Buffer> {
   readonly #client: Client
   /** The options for rejoining after a fatal member error. */
   #joining: GroupMemberOptions
@@ -88,17 +89,25 @@ export class GroupConsumer {
   /** Whether `forEach` or `forEachBatch` has rejected, and the application has not read since. */
   #hasRejected = false
   readonly #batchSize: BatchSize
+  readonly #decoding: Decoding
 
   /**
    * Finds the coordinator and starts joining the group. With `from: 'end'`, a new group stores the end offsets of this
    * moment, so it receives every record that is sent after this resolves, also if this process crashes. Partitions are
    * assigned later; `ready` waits for them. Rejects with ProtocolError, or if the brokers are unreachable.
    */
+  static join<Topic extends string | DecodingTopic>(
+    client: Client,
+    options: WithTopics<GroupConsumerOptions, Topic>,
+    abort?: { signal?: AbortSignal },
+  ): Promise<GroupConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
+  static join(client: Client, options: GroupConsumerOptions, abort?: { signal?: AbortSignal }): Promise<GroupConsumer>
   static async join(
     client: Client,
-    options: GroupConsumerOptions,
+    given: GroupConsumerOptions,
     abort: { signal?: AbortSignal } = {},
   ): Promise<GroupConsumer> {
+    const { decoding, options } = Decoding.of(given)
     checkOptions('GroupConsumer.join', options)
     checkNames('GroupConsumer.join', abort, SIGNAL)
     const { group, topics, pattern } = options
@@ -117,10 +126,11 @@ export class GroupConsumer {
     const start = resetPolicyOf(options) === 'end' ? new GroupStart(coordinator, { isolation, isAutoCommitted }) : null
     await start?.add({ ...subscriptionOf(options), matchedBy: options.matchedBy ?? [] }, abort)
     const blockingRecords = new BlockingRecords(group)
-    return new GroupConsumer({ client, coordinator, options, protocol, start, blockingRecords })
+    return new GroupConsumer({ client, coordinator, options, protocol, start, blockingRecords }, decoding)
   }
 
-  private constructor(joining: GroupMemberOptions) {
+  private constructor(joining: GroupMemberOptions, decoding: Decoding) {
+    this.#decoding = decoding
     this.#client = joining.client
     this.#joining = joining
     const { processingTimeoutMs = PROCESSING_TIMEOUT_MS } = joining.options
@@ -230,17 +240,19 @@ export class GroupConsumer {
    * another topic after the last attempt. Only errors caused by the record count as attempts: see `Blame`.
    */
   async forEach(
-    handler: (record: ConsumerRecord, context: HandlerContext) => unknown,
+    handler: (record: ConsumerRecord<Value, Key>, context: HandlerContext) => unknown,
     options: ForEachOptions = {},
   ): Promise<void> {
     const keys = keysOf(options)
-    const traced = this.#client.tracing?.handler(this.#joining.options.group, handler) ?? handler
+    const own = handler as Handler<ConsumerRecord>
+    const traced = this.#client.tracing?.handler(this.#joining.options.group, own) ?? own
+    const decoded = this.#decoding.handler(this.#decoding.record, traced)
     if (keys !== null)
       return await this.#process(options, {
         // Batches are merged, because the slowest record of a batch blocks the next batch.
         merging: () => ({ recordsMax: Math.max(KEYED_BATCH_RECORDS, keys) }),
         process: (delivery, handlers) =>
-          new KeyedHandling(delivery, { handlers, handler: traced, recordsMax: keys }).run(),
+          new KeyedHandling(delivery, { handlers, handler: decoded, recordsMax: keys }).run(),
       })
     const size = new BatchSize({ quickMs: QUICK_RECORDS_MS })
     await this.#process(options, {
@@ -248,7 +260,7 @@ export class GroupConsumer {
       process: async (delivery, handlers) => {
         const { session } = this.#member
         const beganMs = session.checkedMs
-        await handlers.records(delivery, traced)
+        await handlers.records(delivery, decoded)
         size.learn(delivery.batch.recordCount, session.checkedMs - beganMs)
       },
     })
@@ -261,17 +273,19 @@ export class GroupConsumer {
    * after its last attempt, until only single records fail.
    */
   async forEachBatch(
-    handler: (batch: FetchedBatch, context: HandlerContext) => unknown,
+    handler: (batch: FetchedBatch<Value, Key>, context: HandlerContext) => unknown,
     options: ForEachOptions = {},
   ): Promise<void> {
     if (keysOf(options) !== null)
       throw new RangeError('Per-key concurrency is not supported for batches: use forEach with concurrency { keys }')
-    const traced = this.#client.tracing?.batchHandler(this.#joining.options.group, handler) ?? handler
+    const own = handler as Handler<FetchedBatch>
+    const traced = this.#client.tracing?.batchHandler(this.#joining.options.group, own) ?? own
+    const decoded = this.#decoding.handler(this.#decoding.batch, traced)
     await this.#process(options, {
       merging: () => ({ recordsMax: this.#batchSize.recordsMax }),
       process: async (delivery, handlers) => {
         const beganMs = this.#nowMs
-        const hasSucceeded = await handlers.batches(delivery, traced)
+        const hasSucceeded = await handlers.batches(delivery, decoded)
         if (hasSucceeded) this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
       },
     })
@@ -283,18 +297,23 @@ export class GroupConsumer {
    * after `leave` or `kafka.close`; a later loop rejects with DisposedError. The batch at which the loop exits, by an
    * error, `break` or `return`, is delivered again, unless the body has called `commit(batch)`.
    */
-  batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
+  batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch<Value, Key>, void, void> {
     checkNames('GroupConsumer.batches', options, SIGNAL)
-    return this.#loop(this.#batches(options))
+    return this.#loop(this.#decoding.batch, this.#batches(options)) as AsyncGenerator<
+      FetchedBatch<Value, Key>,
+      void,
+      void
+    >
   }
 
   /**
    * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch.
    */
-  records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
+  records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord<Value, Key>, void, void> {
     checkNames('GroupConsumer.records', options, SIGNAL)
     const deliveries = this.#deliveries(options, () => 0)
-    return this.#loop(new RecordIterator(deliveries, () => this.#member.iterationEnded() ?? this.#member.share.next()))
+    const records = new RecordIterator(deliveries, () => this.#member.iterationEnded() ?? this.#member.share.next())
+    return this.#loop(this.#decoding.record, records) as AsyncGenerator<ConsumerRecord<Value, Key>, void, void>
   }
 
   /**
@@ -302,13 +321,17 @@ export class GroupConsumer {
    * Rejects with RangeError if the consumer joined with a pattern, and also rejects if the brokers are unreachable. On
    * failure the subscription is unchanged.
    */
-  async subscribe(topics: readonly string[]): Promise<void> {
+  async subscribe(topics: readonly (string | DecodingTopic<Value, Key>)[]): Promise<void> {
     checkNames('GroupConsumer.subscribe', arguments[1], NO_OPTIONS)
     const { pattern, group } = this.#joining.options
     if (pattern !== undefined)
       throw new RangeError(`Cannot subscribe to topics in group "${group}": the consumer has joined with a pattern`)
     if (!Array.isArray(topics)) throw new TypeError("Cannot subscribe: topics must be an array such as ['NAME', …]")
-    const wanted = [...topics]
+    if (topics.some(isTypedTopic) && !this.#decoding.isNeeded && this.#member.deliveries.areRead)
+      throw new TypeError(
+        'Cannot subscribe to a TypedTopic while the consumer delivers bytes: subscribe before you read',
+      )
+    const wanted = this.#decoding.add(topics)
     const subscribing = this.#subscribing.then(() => this.#subscribe(wanted))
     this.#subscribing = subscribing.catch(() => {})
     await subscribing
@@ -518,9 +541,11 @@ export class GroupConsumer {
   }
 
   #loop<Item extends ConsumerRecord | FetchedBatch>(
-    items: AsyncGenerator<Item, void, void>,
+    decode: (item: Item) => unknown,
+    fetched: AsyncGenerator<Item, void, void>,
   ): AsyncGenerator<Item, void, void> {
     const { group, autoCommit } = this.#joining.options
+    const items = this.#decoding.isNeeded ? this.#decoding.loop(decode, fetched) : fetched
     const loop = this.#client.tracing?.loop(group, items) ?? items
     if (autoCommit !== false) return loop
     const next = loop.next.bind(loop)
@@ -566,7 +591,7 @@ export class GroupConsumer {
           if (turn !== null) await turn
           yield delivery
         } finally {
-          deliveries.end(delivery)
+          member.endOfLoop(delivery)
         }
       }
     } catch (error) {

@@ -288,7 +288,7 @@ test('sendOffsets(consumer) without explicit offsets is rejected if it is called
   const giving = producer.transaction((one) => one.sendOffsets(consumer, [{ topic: 't', partition: 0, offset: 2 }]))
   await settled(time, giving, 1000)
   assert.deepEqual([...id.offsets], [['g 0', 2]])
-  await time.run(3000)
+  await time.run(6000)
   const idle = producer.transaction((one) => one.sendOffsets(consumer))
   await settled(time, idle, 1000)
   assert.equal(id.offsets.get('g 0'), END)

@@ -4,6 +4,7 @@ export { CorruptBatchError } from '../errors.ts'
 export { AssignedConsumer, type AssignedConsumerOptions, type Assignment } from './assigned-consumer.ts'
 export { BulkConsumer } from './bulk/bulk-consumer.ts'
 export type { BulkConsumerOptions, BulkContext, BulkForEachOptions, BulkHandler } from './bulk/bulk-consumer-options.ts'
+export type { DecodedPart, DecodingTopic, WithTopics } from './decoding.ts'
 export { EventLoopShare } from './event-loop-share.ts'
 export type { FetchOptions } from './fetch-options.ts'
 export { type ConsumerRecord, FetchedBatch, withOwnMemory } from './fetched-batch.ts'
@@ -16,6 +17,7 @@ export { GroupStart } from './group/group-start.ts'
 export type { HandlerContext } from './group/handler-call.ts'
 export { awaits } from './group/known-topics.ts'
 export { type GroupPartition, type MemberIdentity, partitionKey } from './group/membership.ts'
+export type { RecordOrBatch } from './group/named-work.ts'
 export {
   type CommittedOffset,
   commitOnce,

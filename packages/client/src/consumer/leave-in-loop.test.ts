@@ -6,7 +6,12 @@ import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, partitionsOf } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 
-const CALLERS = ['the body', 'the code that started the loop', 'a timer of the previous iteration'] as const
+const CALLERS = [
+  'the body',
+  'the code that started the loop',
+  'a timer of the previous iteration',
+  'the body, without waiting,',
+] as const
 
 for (const loop of ['records', 'batches'] as const) {
   for (const caller of CALLERS) {
@@ -32,9 +37,10 @@ for (const loop of ['records', 'batches'] as const) {
           let iteration = 0
           for await (const item of consumer[loop]()) {
             const isLast = iteration++ === last
-            await time.sleep(isLast && caller !== 'the body' ? 10_000 : 1)
+            await time.sleep(isLast && !caller.startsWith('the body') ? 10_000 : 1)
             for (const { offset } of 'records' in item ? item.records() : [item]) collected.push(String(offset))
             if (isLast && caller === 'the body') await consumer.leave()
+            if (isLast && caller === 'the body, without waiting,') void consumer.leave()
             if (!isLast && caller === 'a timer of the previous iteration') void leaveLater()
           }
         })()
@@ -42,7 +48,7 @@ for (const loop of ['records', 'batches'] as const) {
         await settled(time, reading, 20_000)
         const committedCount = (id.offsets.get('g 0') ?? 0) + (id.offsets.get('g 1') ?? 0)
         assert.equal(committedCount, id.committed.length)
-        assert.equal(committedCount === collected.length, caller === 'the body')
+        assert.equal(committedCount === collected.length, caller === 'the body, without waiting,')
       })
     }
   }

@@ -201,6 +201,7 @@ for (const event of ['leave', 'rebalance'] as const) {
 test('seek inside a record loop does not deadlock with a pending rebalance', async () => {
   const fixture = await member({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
   const records = fixture.consumer.records()
+  fixture.consumer.pause(partitionsOf(1, 2))
   assert.deepEqual([await take(fixture, records), await take(fixture, records)], ['0:0', '0:1'])
   fixture.script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await fixture.time.run(4000)

@@ -92,7 +92,7 @@ for (const kind of ['consumer', 'bulkConsumer'] as const) {
       await (await own.admin()).createTopics([{ name: 't', partitions: 2 }])
       const producer = await own.producer()
       const limits = { bufferBytesMax: 2000, ...(kind === 'bulkConsumer' && { recordsMax: 5 }) }
-      const consumer = await open()[kind]({ group: 'g', topics: ['t'], from: 'beginning', ...limits })
+      const consumer = await open()[kind as 'consumer']({ group: 'g', topics: ['t'], from: 'beginning', ...limits })
       const lags = () => consumer.lag().map(({ lag }) => lag)
       const insert = () => Promise.reject(Object.assign(new Error('down'), { blame: 'transient' }))
       void consumer.forEach(insert, { attempts: 2 })
@@ -123,7 +123,7 @@ for (const kind of ['consumer', 'bulkConsumer'] as const) {
       t.mock.method(process, 'emitWarning', () => {})
       const kafka = open()
       await kafka.send('t', { value: 'v' })
-      const consumer = await kafka[kind]({ group: 'g', topics: ['t'], from: 'beginning' })
+      const consumer = await kafka[kind as 'consumer']({ group: 'g', topics: ['t'], from: 'beginning' })
       await assert.rejects(consumer.forEach(async () => assert.fail()))
       await time.sleep(10_000)
       assert.deepEqual(consumer.health(), { isLive: true, isReady: false, error: null })

@@ -192,7 +192,7 @@ test('a handler failure rejects forEach once the other handlers finish, and only
   assert.deepEqual([...fixture.committed.values()], [END, END, END])
 })
 
-test('a commit that names a record includes it, and no other partition', async () => {
+test('commits in a handler include the record that they name, but not the records of other handlers', async () => {
   const fixture = await member(classicFixture, { autoCommit: false })
   fixture.keepAt('1:2')
   const reading = fixture.consumer.forEach(
@@ -201,6 +201,7 @@ test('a commit that names a record includes it, and no other partition', async (
       if (record.partition === 0 && record.offset === 4) {
         await fixture.time.sleep(100)
         await fixture.consumer.commit(record)
+        await fixture.consumer.commit()
         throw FAILURE
       }
     },

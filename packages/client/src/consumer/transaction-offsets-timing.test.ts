@@ -10,10 +10,11 @@ import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, END, partitionsOf } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 import { EventLoopShare } from './event-loop-share.ts'
+import type { ConsumerRecord } from './fetched-batch.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 
 /** Simulates an application that buffers records and writes them in one transaction. */
-async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), onLost = () => {}) {
+async function collecting(onRevoked = (flush: (last?: ConsumerRecord) => Promise<void>) => flush(), onLost = () => {}) {
   const fixture = await classicFixture()
   const served = serveTransactions(fixture, 2)
   // A connection discovers the broker's API versions when it opens.
@@ -22,10 +23,10 @@ async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), o
   fixture.script.assigned = partitionsOf(0, 1)
   const producer = new Producer(fixture.client, { transactionalId: 'copy' })
   const collected: string[] = []
-  const flush = async (): Promise<void> =>
+  const flush = async (last?: ConsumerRecord): Promise<void> =>
     await producer.transaction(async (transaction) => {
       for (const value of collected.splice(0)) void transaction.send('t', { partition: 2, value })
-      await transaction.sendOffsets(consumer)
+      await transaction.sendOffsets(consumer, last)
     })
   const consumer = await fixture.join({
     autoCommit: false,
@@ -266,17 +267,21 @@ test('a slow handler’s context does not commit records that onLost has discard
   assert.match(String(outcome), /lost "t-0"/)
 })
 
-test('onRevoked commits the record of a handler that awaits leave()', async () => {
-  const { time, consumer, id, collected } = await collecting()
-  consumer.pause(partitionsOf(1))
-  const reading = consumer.forEach(async ({ partition, offset }) => {
-    collected.push(`${partition}:${offset}`)
-    if (offset === 2) await consumer.leave()
+for (const isNamed of [false, true]) {
+  test(`onRevoked commits ${isNamed ? 'the record that it names' : 'nothing, and warns,'} while a handler awaits leave()`, async (t) => {
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
+    let last: ConsumerRecord | undefined
+    const { time, consumer, id, collected } = await collecting((flush) => flush(isNamed ? last : undefined))
+    consumer.pause(partitionsOf(1))
+    const reading = consumer.forEach(async (record) => {
+      last = record
+      if (collected.push(`0:${record.offset}`) === 3) await consumer.leave()
+    })
+    await settled(time, reading, 20_000)
+    assert.deepEqual([id.committed.length, id.offsets.get('g 0')], isNamed ? [3, 3] : [0, undefined])
+    assert.equal(/is in progress.*OTTLA_FAILED_AT_STOP/.test(`${mock.calls[0]?.arguments}`), !isNamed)
   })
-  await settled(time, reading, 20_000)
-  assert.equal(id.committed.length, 3)
-  assert.equal(id.offsets.get('g 0'), 3)
-})
+}
 
 test('when leaving the group, consumer.commit() in onRevoked omits the records that onLost has discarded', async () => {
   const { time, consumer, committed } = await collecting(() => consumer.commit())
@@ -325,7 +330,7 @@ for (const way of ['a handler', 'a loop'] as const) {
     const { time, consumer, id, collected } = await collecting()
     consumer.pause(partitionsOf(1))
     const loop = async (): Promise<void> => {
-      for await (const { offset } of consumer.records()) if (collected.push(`0:${offset}`) === 2) await consumer.leave()
+      for await (const { offset } of consumer.records()) if (collected.push(`0:${offset}`) === 2) void consumer.leave()
     }
     const handle = async ({ offset }: { offset: number }): Promise<void> => {
       if (collected.push(`0:${offset}`) === 2) void consumer.leave()
@@ -337,7 +342,7 @@ for (const way of ['a handler', 'a loop'] as const) {
 
 for (const way of ['a transaction', 'consumer.commit()'] as const) {
   for (const first of ['a handler', 'other code'] as const) {
-    test(`${way} in onRevoked ${way === 'a transaction' ? 'commits' : 'omits'} the records of all handlers that are awaiting leave() (first caller: ${first})`, async () => {
+    test(`${way} in onRevoked commits no record of the handlers that are awaiting leave() (first caller: ${first})`, async () => {
       const fixture = await collecting((flush) => (way === 'a transaction' ? flush() : fixture.consumer.commit()))
       const { time, consumer, collected } = fixture
       const handle = async ({ partition, offset }: { partition: number; offset: number }): Promise<void> => {
@@ -349,8 +354,7 @@ for (const way of ['a transaction', 'consumer.commit()'] as const) {
       await time.run(1000)
       if (first === 'other code') void consumer.leave()
       await settled(time, reading, 20_000)
-      if (way === 'a transaction')
-        assert.deepEqual([fixture.id.committed.length, ...fixture.id.offsets.values()], [6, 3, 3])
+      if (way === 'a transaction') assert.deepEqual([fixture.id.committed, fixture.id.offsets.size], [[], 0])
       else assert.deepEqual([...fixture.committed.values()], [2, 2])
     })
   }

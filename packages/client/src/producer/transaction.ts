@@ -131,7 +131,7 @@ export class Transaction {
    * Explicit offsets rewind it only if a handler sends them, if they cover a loop's current record, or if that record outlasts the transaction.
    */
   sendOffsets(
-    from: HandlerContext | GroupConsumer | GroupOffsets,
+    from: HandlerContext | GroupConsumer<unknown, unknown> | GroupOffsets,
     offsets?: readonly NewOffset[] | RecordOrBatch,
   ): Promise<void> {
     if (this.#isOver) return rejectAfterEnd()

@@ -38,6 +38,11 @@ const CASES: [rule: string, script: string, found: string][] = [
   ['leaves with another reason', '+a1 .a1 +a2 .a2 +a3 .a3 +a4', ''],
   ['leaves long before the end of the poll interval', '*a1 -a1 *a2 -a2 *a3 -a3 *a4', ''],
   ['an autoscaler that kills its members', '+a1 +b1 !b1 +c1 !c1 +d1 !d1 +e1 !e1', ''],
+  ['five quick restarts', '*a1 -a1 *a2 .a2 *a3 -a3 *a4 -a4 *a5 -a5 *a6 .a6', 'loop loop'],
+  ['restarts with a commit in between', '*a1 -a1 *a2 -a2 *a3 -a3 commit *a4 -a4 *a5 -a5', ''],
+  ['restarts that are far apart', '*a1 -a1 *a2 -a2 *a3 -a3 rest *a4 -a4 *a5 -a5', ''],
+  ['a deployment that stops its members', '*a1 *b1 *c1 *d1 *e1 *f1 -a1 -b1 -c1 -d1 -e1 -f1', ''],
+  ['restarts do not count as timeouts', '*a1 -a1 *a2 -a2 *a3 !a3', ''],
   ['two groups', '+a1 !a1 +A2 !A2 +a3 !a3 +A4 -A4 +a5', ''],
   ['a share group', 'share +a1 !a1 +a2 !a2 +a3 !a3', ''],
 ]
@@ -49,7 +54,7 @@ for (const [rule, script, expected] of CASES) {
     const loops = new RemovalLoops({ clock, positionOf: () => position })
     const found: CoordinatorEvent[] = []
     for (const word of script.split(' ')) {
-      await clock.run(word === 'pause' ? STREAK_GAP_MS_MAX : 1_000)
+      await clock.run(word === 'pause' ? STREAK_GAP_MS_MAX : word === 'rest' ? 600_000 : 1_000)
       if (word === 'commit' || word === 'share') position = word === 'share' ? null : 8
       const cause = CAUSES[word[0] as keyof typeof CAUSES]
       if (cause === undefined) continue

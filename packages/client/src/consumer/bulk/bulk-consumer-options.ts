@@ -56,4 +56,7 @@ export interface BulkContext {
   readonly attempt: number
 }
 
-export type BulkHandler = (records: ConsumerRecord[], context: BulkContext) => unknown
+export type BulkHandler<Value = Buffer, Key = Buffer> = (
+  records: ConsumerRecord<Value, Key>[],
+  context: BulkContext,
+) => unknown

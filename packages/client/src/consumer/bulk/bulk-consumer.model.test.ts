@@ -6,6 +6,7 @@ import { eachWalk, Walk } from '@ottla/base/testing/walk.ts'
 import { BulkModel } from '../../testing/bulk-model.ts'
 import { Intercepts } from '../../testing/intercepts.ts'
 import { runApplication } from '../../testing/queue-fixture.ts'
+import type { NewOffset } from '../group/offset-requests.ts'
 import { GroupConsumer } from '../group-consumer.ts'
 import { BulkCommits } from './bulk-commits.ts'
 import { BulkRetries } from './bulk-retries.ts'
@@ -89,10 +90,10 @@ const PLANTED: Record<string, { finding: RegExp; hasFaults?: true; plant: (mock:
       mock.method(
         GroupConsumer.prototype,
         'commit',
-        function (this: GroupConsumer, ...[offsets]: Parameters<typeof commit>) {
+        function (this: GroupConsumer, offsets: readonly NewOffset[]) {
           return commit.call(
             this,
-            offsets!.filter((one) => one.offset <= (read.get(`${one.topic}-${one.partition}`) ?? 0)),
+            offsets.filter((one) => one.offset <= (read.get(`${one.topic}-${one.partition}`) ?? 0)),
           )
         },
       )

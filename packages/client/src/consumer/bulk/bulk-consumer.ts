@@ -9,13 +9,15 @@ import { unlessAborted, withinLimits } from '../../abort.ts'
 import type { Client, ClientPart } from '../../client.ts'
 import { DisposedError, ProcessingTimeoutError, UsageError } from '../../errors.ts'
 import { checkOptions, withDefaults } from '../../option-names.ts'
+import { type DecodedPart, Decoding, type DecodingTopic, type WithTopics } from '../decoding.ts'
+import type { ConsumerRecord } from '../fetched-batch.ts'
 import { drainTimeoutOf, LEAVE_TIMEOUT_MS, PROCESSING_TIMEOUT_MS } from '../group/group-member.ts'
 import { type GroupPartition, partitionKey } from '../group/membership.ts'
 import { warningsPrinted, warnOfFailureAtStop } from '../group/retries.ts'
 import { GroupConsumer } from '../group-consumer.ts'
 import type { ConsumerHealth, PartitionLag } from '../probes.ts'
 import { BulkCommits } from './bulk-commits.ts'
-import type { BulkConsumerOptions, BulkForEachOptions, BulkHandler } from './bulk-consumer-options.ts'
+import type { BulkConsumerOptions, BulkContext, BulkForEachOptions, BulkHandler } from './bulk-consumer-options.ts'
 import { BulkRetries } from './bulk-retries.ts'
 import { type Bulk, Bulks } from './bulks.ts'
 import { Intake } from './intake.ts'
@@ -59,10 +61,11 @@ interface Call {
  * are committed; if it throws, none is, and they come again. A running call is never aborted: a stop or a rebalance
  * waits for it, and if that wait runs out, nothing of it is committed, and the warning `OTTLA_UNFINISHED_CALL` says so.
  */
-export class BulkConsumer {
+export class BulkConsumer<Value = Buffer, Key = Buffer> {
   readonly #client: Client
   readonly #options: BulkConsumerOptions
   readonly #settings: typeof DEFAULTS
+  readonly #decoding: Decoding
   readonly #bulks: Bulks
   readonly #commits: BulkCommits
   #consumer!: GroupConsumer
@@ -84,14 +87,28 @@ export class BulkConsumer {
   readonly #commitOverdue = new AbortController()
 
   /** Joins the group like `GroupConsumer.join`. Also rejects with TypeError for an unknown option. */
+  static join<Topic extends string | DecodingTopic>(
+    client: Client,
+    options: WithTopics<BulkConsumerOptions, Topic>,
+    abort?: { signal?: AbortSignal },
+  ): Promise<BulkConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
+  static join(client: Client, options: BulkConsumerOptions, abort?: { signal?: AbortSignal }): Promise<BulkConsumer>
   static async join(
     client: Client,
-    options: BulkConsumerOptions,
+    given: BulkConsumerOptions,
     abort: { signal?: AbortSignal } = {},
   ): Promise<BulkConsumer> {
+    const { decoding, options } = Decoding.of(given)
     checkOptions('BulkConsumer.join', options)
-    const { recordsMax: _records, bytesMax: _bytes, waitMs: _wait, drainTimeoutMs: _drain, ...ofGroup } = options
-    const bulk = new BulkConsumer(client, options)
+    const {
+      recordsMax: _records,
+      bytesMax: _bytes,
+      waitMs: _wait,
+      drainTimeoutMs: _drain,
+      filter: _filter,
+      ...ofGroup
+    } = options
+    const bulk = new BulkConsumer(client, { options, decoding })
     const callbacks = {
       onAssigned: (partitions: readonly GroupPartition[]) => bulk.#commits.assign(partitions),
       onRevoked: (partitions: readonly GroupPartition[]) => bulk.#revoke(new Set(partitions.map(partitionKey))),
@@ -102,7 +119,8 @@ export class BulkConsumer {
     return bulk
   }
 
-  private constructor(client: Client, options: BulkConsumerOptions) {
+  private constructor(client: Client, { options, decoding }: { options: BulkConsumerOptions; decoding: Decoding }) {
+    this.#decoding = decoding
     this.#client = client
     this.#options = options
     this.#settings = withDefaults(DEFAULTS, options)
@@ -152,10 +170,10 @@ export class BulkConsumer {
    * A corrupt batch ends `forEach` when it arrives, possibly before a call has received the records that precede it.
    * So check the group's offset before you move the group past such a batch.
    */
-  async forEach(handler: BulkHandler, options: BulkForEachOptions = {}): Promise<void> {
+  async forEach(handler: BulkHandler<Value, Key>, options: BulkForEachOptions = {}): Promise<void> {
     this.#hasRejected = false
     try {
-      await this.#run(handler, options)
+      await this.#run(handler as BulkHandler, options)
     } catch (error) {
       // A call that overlaps another one rejects too, but that one continues.
       this.#hasRejected = this.#ending === null
@@ -199,7 +217,10 @@ export class BulkConsumer {
     void this.#commitRegularly(signal)
     try {
       await this.#callUntilEnd({
-        handler: client.tracing?.bulkHandler(group, handler) ?? handler,
+        handler: this.#decoding.handler<ConsumerRecord[], BulkContext>(
+          this.#decoding.records,
+          client.tracing?.bulkHandler(group, handler) ?? handler,
+        ),
         retries,
         intake,
         signal,

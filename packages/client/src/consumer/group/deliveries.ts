@@ -80,7 +80,6 @@ export class Deliveries {
   readonly rewinds: Rewinds
   /** Whether the reader is stopping. */
   #isDraining = false
-  /** The partition whose handler has ended the last reader with an error, until its next delivery. */
   #failed: OwnedPartition | null = null
   readonly callers = new AsyncValue<Caller>()
   #reader: Reader = NO_READER
@@ -104,6 +103,11 @@ export class Deliveries {
   /** The batch that a loop over records or batches is processing, or null. */
   get ofLoop(): Delivery | null {
     return this.#reader.callsHandlers ? null : (this.#current.values().next().value ?? null)
+  }
+
+  /** The partition whose handler has ended the last reader with an error, until its next delivery. */
+  get failed(): OwnedPartition | null {
+    return this.#failed
   }
 
   get reader(): Reader {

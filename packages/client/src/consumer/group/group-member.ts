@@ -247,6 +247,15 @@ export class GroupMember implements CallHost {
     return this.#commitOrReport([delivery.owned]).then(() => this.share.next() ?? undefined)
   }
 
+  /** Ends a loop's delivery, and warns if a commit has waited in vain for its record. */
+  endOfLoop(delivery: Delivery): void {
+    this.deliveries.end(delivery)
+    if (this.#commitsLater !== delivery || this.deliveries.loopExit === null) return
+    const { topic, partition, progress } = delivery.owned
+    const text = `a loop has exited at offset ${progress.doneOffset} of "${topic}-${partition}", which commit() did not include, so it will come again. Before a break, call commit(record)`
+    this.#client.events.warn('OTTLA_UNFINISHED_LOOP', `Group "${this.#options.group}": ${text}`)
+  }
+
   /** Commits the partition up to the offset after a record or batch that the application has named. */
   async commitNamed(after: NewOffset): Promise<void> {
     const { deliveries, partitions } = this
@@ -471,6 +480,7 @@ export class GroupMember implements CallHost {
     { awaited, deadline }: { awaited: readonly Delivery[]; deadline?: AbortSignal | undefined },
   ): Promise<void> {
     this.#endReason = error
+    const reason = leaveReason(error, this.deliveries.failed)
     const going = this.partitions.all
     this.partitions.stop(going)
     this.partitions.changes.notifyAll()
@@ -504,7 +514,7 @@ export class GroupMember implements CallHost {
     this.partitions.lose(rest)
     await this.#bounded(async () => await this.#running)
     // If the request fails, the group removes the member when its session expires.
-    await this.#bounded(async (signal) => await this.#membership.leave({ signal, reason: leaveReason(error) }))
+    await this.#bounded(async (signal) => await this.#membership.leave({ signal, reason }))
     this.deliveries.callers.disable()
     this.#client.parts.delete(this)
     this.#client.connections.closeLane(this.#lane)
@@ -611,7 +621,9 @@ class RebalanceCallbacks {
 }
 
 /** Omits the error's message, which may quote a record, because anyone who may describe the group sees the reason. */
-function leaveReason(error: Error): string {
+function leaveReason(error: Error, failed: OwnedPartition | null): string {
+  if (error instanceof DisposedError && failed?.progress.isReadable === true)
+    return `the handler has failed at offset ${failed.progress.doneOffset} of ${failed.topic}-${failed.partition}`
   if (error instanceof DisposedError) return 'the consumer was closed'
   return error instanceof ProcessingTimeoutError
     ? 'the processing timeout has expired'

@@ -40,7 +40,7 @@ const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER
 
 /**
  * The number of formerly owned partitions to track, in addition to the most recently removed ones. A subscription to
- * short-lived topics would otherwise make the list grow without bound.
+ * short-lived topics would otherwise make the list grow without bound. Beyond it, any partition that is not known counts as lost.
  */
 export const FORMER_PARTITIONS_MAX = 10_000
 
@@ -61,6 +61,7 @@ export class OwnedPartitions {
   readonly #byKey = new Map<string, OwnedPartition>()
   /** The partitions that the consumer formerly owned, oldest first. */
   #former = new Map<string, FormerPartition>()
+  #hasForgotten = false
   /** A partition that was reassigned while the application had received but not committed some of its records. */
   handedOver: OwnedPartition | null = null
   /** Whether newly assigned partitions start paused. */
@@ -76,6 +77,7 @@ export class OwnedPartitions {
   inherit(last: OwnedPartitions): void {
     this.handedOver = last.handedOver
     this.#former = last.#former
+    this.#hasForgotten = last.#hasForgotten
     if (last.isPaused) this.pause(null)
   }
 
@@ -174,7 +176,10 @@ export class OwnedPartitions {
   }
 
   remove(gone: readonly OwnedPartition[]): void {
-    if (gone.some((owned) => this.get(owned) === owned)) evictOldest(this.#former, FORMER_PARTITIONS_MAX)
+    if (this.#former.size > FORMER_PARTITIONS_MAX && gone.some((owned) => this.get(owned) === owned)) {
+      evictOldest(this.#former, FORMER_PARTITIONS_MAX)
+      this.#hasForgotten = true
+    }
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue
       this.#byKey.delete(partitionKey(owned))
@@ -204,6 +209,7 @@ export class OwnedPartitions {
     const { valid = [], stale = [] } = Object.groupBy(given, (one) => {
       const former = this.#former.get(partitionKey(one))
       if (former === undefined) {
+        if (this.#hasForgotten && this.get(one) === undefined) return 'stale'
         const isAborted = aborted.some((owned) => partitionKey(owned) === partitionKey(one))
         return isAborted && one.offset > (this.get(one)?.progress.doneOffset ?? -1) ? 'stale' : 'valid'
       }
