@@ -150,7 +150,8 @@ test('with keys, a named record does not commit an earlier one that is in progre
     await consumer.commit(rows.at(-1))
     assert.equal(await committed(), 1)
     await time.sleep(10_000)
-    assert.equal(await committed(), 6)
+    await consumer.commit()
+    assert.deepEqual([await committed(), rows.length], [6, 6])
   }))
 
 test('a transaction can name the record at which a loop has exited', () =>
@@ -167,17 +168,13 @@ test('code outside concurrent handlers sends the offsets of finished records, bu
     const { time } = application
     const { consumer, producer, committed } = await member(application)
     const send = (): Promise<void> => producer.transaction((transaction) => transaction.sendOffsets(consumer))
-    const inside = Promise.withResolvers<void>()
     const handle = async ({ offset }: ConsumerRecord): Promise<void> => {
-      if (offset !== 2) return
-      inside.resolve(assert.rejects(send(), /is in progress/))
-      await time.sleep(10_000)
+      if (offset === 2) await time.sleep(20_000).then(send)
     }
-    void consumer.forEach(handle, { concurrency: 2 })
-    await inside.promise
-    // The failed transaction has rewound the partition.
-    await time.sleep(12_000)
+    const reading = consumer.forEach(handle, { concurrency: 2 })
+    await time.sleep(10_000)
     await send()
+    await assert.rejects(reading, /is in progress/)
     assert.equal(await committed(), 2)
   }))
 

@@ -41,8 +41,8 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: `${GROUP}/transaction-offsets.ts`,
-        from: 'return [this.#offsetOf(call, sending)]',
-        to: 'return this.#options.partitions.all.map((one) => (one === owned ? call.offset : one.uncommitted()))',
+        from: 'return [this.#offsetOf(work, sending)]',
+        to: 'return this.#options.partitions.all.map((one) => (one === owned ? this.#offsetOf(work, sending) : one.uncommitted()))',
       },
     ],
   },

@@ -253,7 +253,9 @@ export class GroupMember implements CallHost {
     if (this.#commitsLater !== delivery || this.deliveries.loopExit === null) return
     const { topic, partition, progress } = delivery.owned
     const text = `a loop has exited at offset ${progress.doneOffset} of "${topic}-${partition}", which commit() did not include, so it will come again. Before a break, call commit(record)`
-    this.#client.events.warn('OTTLA_UNFINISHED_LOOP', `Group "${this.#options.group}": ${text}`)
+    const { events, ports } = this.#client
+    const nowMs = ports.clock.monotonicMs()
+    events.warnOfGroup('OTTLA_UNFINISHED_LOOP', { group: this.#options.group, nowMs, message: () => text })
   }
 
   /** Commits the partition up to the offset after a record or batch that the application has named. */
