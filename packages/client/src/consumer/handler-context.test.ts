@@ -289,7 +289,12 @@ test('sendOffsets(consumer) without explicit offsets is rejected if it is called
   await settled(time, giving, 1000)
   assert.deepEqual([...id.offsets], [['g 0', 2]])
   await time.run(6000)
-  const idle = () => settled(time, producer.transaction((one) => one.sendOffsets(consumer)), 1000)
+  const idle = () =>
+    settled(
+      time,
+      producer.transaction((one) => one.sendOffsets(consumer)),
+      1000,
+    )
   // The rejected transaction may have had buffered output, so it has rewound the consumer.
   await assert.rejects(idle(), /has rewound/)
   await time.run(9000)

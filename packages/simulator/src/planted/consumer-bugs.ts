@@ -74,7 +74,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'timer-commits-running-record',
-    focus,
+    focus: 'packages/client/src/consumer/named-commits.test.ts',
     what: 'A commit from a timer that a handler has started includes the record of the handler that is still running',
     edits: [
       {

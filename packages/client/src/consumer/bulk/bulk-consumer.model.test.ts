@@ -87,16 +87,12 @@ const PLANTED: Record<string, { finding: RegExp; hasFaults?: true; plant: (mock:
         read.set(`${batch.topic}-${batch.partition}`, batch.nextOffset)
         add.call(this, batch, nowMs)
       })
-      mock.method(
-        GroupConsumer.prototype,
-        'commit',
-        function (this: GroupConsumer, offsets: readonly NewOffset[]) {
-          return commit.call(
-            this,
-            offsets.filter((one) => one.offset <= (read.get(`${one.topic}-${one.partition}`) ?? 0)),
-          )
-        },
-      )
+      mock.method(GroupConsumer.prototype, 'commit', function (this: GroupConsumer, offsets: readonly NewOffset[]) {
+        return commit.call(
+          this,
+          offsets.filter((one) => one.offset <= (read.get(`${one.topic}-${one.partition}`) ?? 0)),
+        )
+      })
     },
   },
 }
