@@ -12,10 +12,11 @@ import { type Client, type ClientOptions, type ClientPart, openClient } from './
 import { AssignedConsumer, type AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
 import { BulkConsumer } from './consumer/bulk/bulk-consumer.ts'
 import type { BulkConsumerOptions } from './consumer/bulk/bulk-consumer-options.ts'
-import type { DecodedPart, DecodingTopic, WithTopics } from './consumer/decoding.ts'
+import type { DecodingTopic } from './consumer/decoding.ts'
 import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import { ShareConsumer, type ShareConsumerOptions } from './consumer/share-consumer.ts'
+import type { DecodedPart, TypedBulkConsumer, TypedConsumer, WithTopics } from './consumer/typed-consumers.ts'
 import { DisposedError } from './errors.ts'
 import { withNumbers } from './nested-options.ts'
 import { checkOptions } from './option-names.ts'
@@ -140,9 +141,11 @@ export class Kafka {
   consumer<Topic extends string | DecodingTopic>(
     options: WithTopics<GroupConsumerOptions, Topic>,
     abort?: { signal?: AbortSignal },
-  ): Promise<GroupConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
+  ): Promise<
+    [Topic] extends [string] ? GroupConsumer : TypedConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>
+  >
   consumer(options: GroupConsumerOptions, abort?: { signal?: AbortSignal }): Promise<GroupConsumer>
-  async consumer(options: GroupConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<GroupConsumer> {
+  async consumer(options: GroupConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<unknown> {
     return await GroupConsumer.join(await this.#clientToConsume(), options, abort)
   }
 
@@ -150,9 +153,11 @@ export class Kafka {
   bulkConsumer<Topic extends string | DecodingTopic>(
     options: WithTopics<BulkConsumerOptions, Topic>,
     abort?: { signal?: AbortSignal },
-  ): Promise<BulkConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
+  ): Promise<
+    [Topic] extends [string] ? BulkConsumer : TypedBulkConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>
+  >
   bulkConsumer(options: BulkConsumerOptions, abort?: { signal?: AbortSignal }): Promise<BulkConsumer>
-  async bulkConsumer(options: BulkConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<BulkConsumer> {
+  async bulkConsumer(options: BulkConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<unknown> {
     return await BulkConsumer.join(await this.#clientToConsume(), options, abort)
   }
 

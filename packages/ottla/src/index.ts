@@ -72,6 +72,10 @@ export type {
   RecordOrBatch,
   SeekTarget,
   ShareRecord,
+  TypedBatch,
+  TypedBulkConsumer,
+  TypedConsumer,
+  TypedConsumerRecord,
   WithTopics,
 } from '@ottla/client/consumer'
 export {

@@ -6,13 +6,14 @@ import { formats } from '../formats.ts'
 import type { Kafka } from '../kafka.ts'
 import { type Application, runApplication } from '../testing/queue-fixture.ts'
 import { TypedTopic } from '../typed-topic.ts'
+import type { TypedConsumerRecord } from './decoding.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { DeadLetterOptions } from './group/dead-letters.ts'
 
 interface Order {
   readonly count: number
 }
-type Decoded = ConsumerRecord<Order, string>
+type Decoded = TypedConsumerRecord<Order, string>
 
 const GROUP = { group: 'g', from: 'beginning' } as const
 const JSON_FORMAT = formats.json<Order>()

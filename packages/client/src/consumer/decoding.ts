@@ -8,21 +8,19 @@ import type { DecodedRecord } from '../typed-topic.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 
 type Soon<T> = T | Promise<T>
-type AnyRecord = ConsumerRecord<unknown, unknown>
+type AnyRecord = TypedConsumerRecord<unknown, unknown>
+
+/** A record of a typed topic, with its decoded key and value. The value of a tombstone is null. */
+export interface TypedConsumerRecord<Value, Key> extends Omit<ConsumerRecord, 'key' | 'value'> {
+  readonly key: Key | null
+  readonly value: Value | null
+}
 
 /** A TypedTopic whose records have these types. */
 export interface DecodingTopic<Value = unknown, Key = unknown> {
   readonly name: string
   decode(record: ConsumerRecord): Soon<DecodedRecord<Key, Value>>
 }
-
-/** The type of the keys or values that a consumer of these topics delivers. A topic's name gives Buffers. */
-export type DecodedPart<Topic, Part extends 'key' | 'value'> = Topic extends { decode(record: never): infer Result }
-  ? Exclude<Extract<Awaited<Result>, AnyRecord & { error: null }>[Part], null>
-  : Buffer
-
-/** The options of a consumer whose `topics` may be typed. */
-export type WithTopics<Options, Topic> = Omit<Options, 'topics'> & { readonly topics: readonly Topic[] }
 
 interface Subscription {
   readonly topics?: readonly (string | DecodingTopic)[]

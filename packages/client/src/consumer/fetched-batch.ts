@@ -28,15 +28,14 @@ const COPY_BYTES_MAX = 64 * 1024
  */
 const LARGE_RECORD_BYTES = 512
 
-/** A record that a consumer has read. Its key and value are bytes, unless the consumer has got a TypedTopic. */
-export interface ConsumerRecord<Value = Buffer, Key = Buffer> {
+export interface ConsumerRecord {
   readonly topic: string
   readonly partition: number
   readonly offset: number
   /** The producer's timestamp, or the broker's if the topic uses LogAppendTime, in ms since the Unix epoch. */
   readonly timestampMs: number
-  readonly key: Key | null
-  readonly value: Value | null
+  readonly key: Buffer | null
+  readonly value: Buffer | null
   readonly headers: readonly RecordHeader[]
 }
 
@@ -68,7 +67,7 @@ export interface FetchedBatchOptions {
 }
 
 /** A record batch of one partition, or several consecutive small batches joined into one. */
-export class FetchedBatch<Value = Buffer, Key = Buffer> {
+export class FetchedBatch {
   readonly topic: string
   readonly topicId: string
   readonly partition: number
@@ -106,10 +105,10 @@ export class FetchedBatch<Value = Buffer, Key = Buffer> {
   }
 
   /** Returns the same batch without the records below this offset. */
-  startingAt(fromOffset: number): FetchedBatch<Value, Key> {
+  startingAt(fromOffset: number): FetchedBatch {
     const rest = this.#with({ fromOffset: Math.max(fromOffset, this.#fromOffset) })
     rest.#sliced = this.#sliced?.filter(({ offset }) => offset >= fromOffset) ?? null
-    return rest as FetchedBatch<Value, Key>
+    return rest
   }
 
   /**
@@ -220,11 +219,7 @@ export class FetchedBatch<Value = Buffer, Key = Buffer> {
    * again. A key, value or header retains the whole fetch response in memory, so copy what you keep
    * (`Buffer.from(value)`). Throws RecordFormatError or DecompressionError.
    */
-  records(): ConsumerRecord<Value, Key>[] {
-    return this.#records() as ConsumerRecord<Value, Key>[]
-  }
-
-  #records(): ConsumerRecord[] {
+  records(): ConsumerRecord[] {
     if (this.#sliced !== null) return this.#sliced.map((record) => ({ ...record }))
     const records: ConsumerRecord[] = []
     for (const bytes of this.#parts) {

@@ -14,7 +14,7 @@ import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
 import { checkGroupTimeouts, isTypedTopic } from '../option-values.ts'
 import { checkEach, checkNames, NO_OPTIONS, PARTITION, SIGNAL } from '../unknown-options.ts'
-import { type DecodedPart, Decoding, type DecodingTopic, type WithTopics } from './decoding.ts'
+import { Decoding } from './decoding.ts'
 import { FETCH_DEFAULTS } from './fetch-options.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BlockingRecords } from './group/blocking-records.ts'
@@ -29,7 +29,7 @@ import {
 import { groupProtocol } from './group/group-protocol.ts'
 import { GroupStart } from './group/group-start.ts'
 import type { HandlerContext } from './group/handler-call.ts'
-import { type Handler, Handlers } from './group/handlers.ts'
+import { Handlers } from './group/handlers.ts'
 import { KeyedHandling } from './group/keyed-handling.ts'
 import type { GroupPartition } from './group/membership.ts'
 import { isOffsets, offsetAfter, type RecordOrBatch } from './group/named-work.ts'
@@ -75,7 +75,7 @@ interface Processing {
 }
 
 /** A member of a consumer group. The group assigns it partitions, and stores its committed offsets. */
-export class GroupConsumer<Value = Buffer, Key = Buffer> {
+export class GroupConsumer {
   readonly #client: Client
   /** The options for rejoining after a fatal member error. */
   #joining: GroupMemberOptions
@@ -96,12 +96,6 @@ export class GroupConsumer<Value = Buffer, Key = Buffer> {
    * moment, so it receives every record that is sent after this resolves, also if this process crashes. Partitions are
    * assigned later; `ready` waits for them. Rejects with ProtocolError, or if the brokers are unreachable.
    */
-  static join<Topic extends string | DecodingTopic>(
-    client: Client,
-    options: WithTopics<GroupConsumerOptions, Topic>,
-    abort?: { signal?: AbortSignal },
-  ): Promise<GroupConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
-  static join(client: Client, options: GroupConsumerOptions, abort?: { signal?: AbortSignal }): Promise<GroupConsumer>
   static async join(
     client: Client,
     given: GroupConsumerOptions,
@@ -240,12 +234,11 @@ export class GroupConsumer<Value = Buffer, Key = Buffer> {
    * another topic after the last attempt. Only errors caused by the record count as attempts: see `Blame`.
    */
   async forEach(
-    handler: (record: ConsumerRecord<Value, Key>, context: HandlerContext) => unknown,
+    handler: (record: ConsumerRecord, context: HandlerContext) => unknown,
     options: ForEachOptions = {},
   ): Promise<void> {
     const keys = keysOf(options)
-    const own = handler as Handler<ConsumerRecord>
-    const traced = this.#client.tracing?.handler(this.#joining.options.group, own) ?? own
+    const traced = this.#client.tracing?.handler(this.#joining.options.group, handler) ?? handler
     const decoded = this.#decoding.handler(this.#decoding.record, traced)
     if (keys !== null)
       return await this.#process(options, {
@@ -273,13 +266,12 @@ export class GroupConsumer<Value = Buffer, Key = Buffer> {
    * after its last attempt, until only single records fail.
    */
   async forEachBatch(
-    handler: (batch: FetchedBatch<Value, Key>, context: HandlerContext) => unknown,
+    handler: (batch: FetchedBatch, context: HandlerContext) => unknown,
     options: ForEachOptions = {},
   ): Promise<void> {
     if (keysOf(options) !== null)
       throw new RangeError('Per-key concurrency is not supported for batches: use forEach with concurrency { keys }')
-    const own = handler as Handler<FetchedBatch>
-    const traced = this.#client.tracing?.batchHandler(this.#joining.options.group, own) ?? own
+    const traced = this.#client.tracing?.batchHandler(this.#joining.options.group, handler) ?? handler
     const decoded = this.#decoding.handler(this.#decoding.batch, traced)
     await this.#process(options, {
       merging: () => ({ recordsMax: this.#batchSize.recordsMax }),
@@ -297,23 +289,19 @@ export class GroupConsumer<Value = Buffer, Key = Buffer> {
    * after `leave` or `kafka.close`; a later loop rejects with DisposedError. The batch at which the loop exits, by an
    * error, `break` or `return`, is delivered again, unless the body has called `commit(batch)`.
    */
-  batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch<Value, Key>, void, void> {
+  batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     checkNames('GroupConsumer.batches', options, SIGNAL)
-    return this.#loop(this.#decoding.batch, this.#batches(options)) as AsyncGenerator<
-      FetchedBatch<Value, Key>,
-      void,
-      void
-    >
+    return this.#loop(this.#decoding.batch, this.#batches(options))
   }
 
   /**
    * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch.
    */
-  records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord<Value, Key>, void, void> {
+  records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     checkNames('GroupConsumer.records', options, SIGNAL)
     const deliveries = this.#deliveries(options, () => 0)
     const records = new RecordIterator(deliveries, () => this.#member.iterationEnded() ?? this.#member.share.next())
-    return this.#loop(this.#decoding.record, records) as AsyncGenerator<ConsumerRecord<Value, Key>, void, void>
+    return this.#loop(this.#decoding.record, records)
   }
 
   /**
@@ -321,7 +309,7 @@ export class GroupConsumer<Value = Buffer, Key = Buffer> {
    * Rejects with RangeError if the consumer joined with a pattern, and also rejects if the brokers are unreachable. On
    * failure the subscription is unchanged.
    */
-  async subscribe(topics: readonly (string | DecodingTopic<Value, Key>)[]): Promise<void> {
+  async subscribe(topics: readonly string[]): Promise<void> {
     checkNames('GroupConsumer.subscribe', arguments[1], NO_OPTIONS)
     const { pattern, group } = this.#joining.options
     if (pattern !== undefined)

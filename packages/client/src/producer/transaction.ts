@@ -13,6 +13,7 @@ import {
 } from '../consumer/group/offset-requests.ts'
 import type { OffsetSource, PendingCommit } from '../consumer/group/pending-commit.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
+import type { TypedConsumer } from '../consumer/typed-consumers.ts'
 import { UsageError } from '../errors.ts'
 import { checkNames } from '../unknown-options.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
@@ -131,7 +132,7 @@ export class Transaction {
    * Explicit offsets rewind it only if a handler sends them, if they cover a loop's current record, or if that record outlasts the transaction.
    */
   sendOffsets(
-    from: HandlerContext | GroupConsumer<unknown, unknown> | GroupOffsets,
+    from: HandlerContext | GroupConsumer | TypedConsumer<unknown, unknown> | GroupOffsets,
     offsets?: readonly NewOffset[] | RecordOrBatch,
   ): Promise<void> {
     if (this.#isOver) return rejectAfterEnd()

@@ -56,7 +56,4 @@ export interface BulkContext {
   readonly attempt: number
 }
 
-export type BulkHandler<Value = Buffer, Key = Buffer> = (
-  records: ConsumerRecord<Value, Key>[],
-  context: BulkContext,
-) => unknown
+export type BulkHandler = (records: ConsumerRecord[], context: BulkContext) => unknown

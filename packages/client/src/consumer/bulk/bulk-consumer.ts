@@ -9,7 +9,7 @@ import { unlessAborted, withinLimits } from '../../abort.ts'
 import type { Client, ClientPart } from '../../client.ts'
 import { DisposedError, ProcessingTimeoutError, UsageError } from '../../errors.ts'
 import { checkOptions, withDefaults } from '../../option-names.ts'
-import { type DecodedPart, Decoding, type DecodingTopic, type WithTopics } from '../decoding.ts'
+import { Decoding } from '../decoding.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import { drainTimeoutOf, LEAVE_TIMEOUT_MS, PROCESSING_TIMEOUT_MS } from '../group/group-member.ts'
 import { type GroupPartition, partitionKey } from '../group/membership.ts'
@@ -61,7 +61,7 @@ interface Call {
  * are committed; if it throws, none is, and they come again. A running call is never aborted: a stop or a rebalance
  * waits for it, and if that wait runs out, nothing of it is committed, and the warning `OTTLA_UNFINISHED_CALL` says so.
  */
-export class BulkConsumer<Value = Buffer, Key = Buffer> {
+export class BulkConsumer {
   readonly #client: Client
   readonly #options: BulkConsumerOptions
   readonly #settings: typeof DEFAULTS
@@ -87,12 +87,6 @@ export class BulkConsumer<Value = Buffer, Key = Buffer> {
   readonly #commitOverdue = new AbortController()
 
   /** Joins the group like `GroupConsumer.join`. Also rejects with TypeError for an unknown option. */
-  static join<Topic extends string | DecodingTopic>(
-    client: Client,
-    options: WithTopics<BulkConsumerOptions, Topic>,
-    abort?: { signal?: AbortSignal },
-  ): Promise<BulkConsumer<DecodedPart<Topic, 'value'>, DecodedPart<Topic, 'key'>>>
-  static join(client: Client, options: BulkConsumerOptions, abort?: { signal?: AbortSignal }): Promise<BulkConsumer>
   static async join(
     client: Client,
     given: BulkConsumerOptions,
@@ -170,10 +164,10 @@ export class BulkConsumer<Value = Buffer, Key = Buffer> {
    * A corrupt batch ends `forEach` when it arrives, possibly before a call has received the records that precede it.
    * So check the group's offset before you move the group past such a batch.
    */
-  async forEach(handler: BulkHandler<Value, Key>, options: BulkForEachOptions = {}): Promise<void> {
+  async forEach(handler: BulkHandler, options: BulkForEachOptions = {}): Promise<void> {
     this.#hasRejected = false
     try {
-      await this.#run(handler as BulkHandler, options)
+      await this.#run(handler, options)
     } catch (error) {
       // A call that overlaps another one rejects too, but that one continues.
       this.#hasRejected = this.#ending === null
