@@ -370,8 +370,9 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits the processed records of all partitions, and never one that is in progress. The current record of a
-   * `for await` loop is committed when the loop requests the next one; a failure is then the event `commit-failed`.
+   * Commits the processed records of all partitions, and never one that is in progress. As the last step of a
+   * `for await` loop's body, it also commits the body's record, when the loop requests the next one. A failure of that
+   * commit is the event `commit-failed`.
    *
    * With a record or a batch, commits its partition up to its end, even if it is in progress or has failed. With
    * `concurrency: { keys }`, the offset stops at the first unprocessed record. With offsets, commits exactly those.

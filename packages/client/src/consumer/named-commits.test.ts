@@ -65,12 +65,12 @@ for (const [way, read] of Object.entries(WAYS)) {
       const seen: number[] = []
       await read(consumer, async (item) => {
         const offset = offsetOf(item)
-        if (offset === 1) await consumer.commit()
         if (offset === 4) await consumer.commit(item)
         seen.push(await committed())
+        if (offset === 1) await consumer.commit()
         if (offset === 5) await consumer.leave()
       })
-      assert.deepEqual(seen, isLoop ? [0, 1, 2, 2, 5, 5] : [0, 1, 1, 1, 5, 5])
+      assert.deepEqual(seen, isLoop ? [0, 0, 2, 2, 5, 5] : [0, 0, 1, 1, 5, 5])
     }))
 
   test(`${way}: a transaction that does not name the record in progress fails, and one that does has it once`, (t) =>
@@ -108,6 +108,74 @@ for (const [way, read] of Object.entries(WAYS)) {
       await consumer.commit(seen.at(-1))
       await assert.rejects(read(consumer, handle), FAILURE)
       assert.deepEqual([seen.map(offsetOf), await committed()], [[0, 1, 2, 3], 2])
+    }))
+}
+
+for (const way of ['records', 'batches'] as const) {
+  test(`${way}: a timer that stores a buffer and commits does not cover the record that the body buffers afterwards`, () =>
+    runApplication(async (application) => {
+      const { time } = application
+      const { consumer, committed } = await member(application)
+      const buffer: Item[] = []
+      let storedCount = 0
+      const flush = async (): Promise<void> => {
+        storedCount += buffer.splice(0).length
+        await consumer.commit()
+      }
+      for await (const item of consumer[way]()) {
+        assert.equal(await committed(), storedCount)
+        if (offsetOf(item) === 5) break
+        void time.sleep(100).then(flush)
+        await time.sleep(1000)
+        buffer.push(item)
+      }
+      assert.equal(storedCount, 4)
+    }))
+
+  for (const isAwaited of [true, false]) {
+    test(`${way}: a commit at the end of the body, ${isAwaited ? 'awaited' : 'not awaited'}, covers the last record before a pause`, () =>
+      runApplication(async (application) => {
+        const { time } = application
+        const { consumer, committed } = await member(application)
+        void WAYS[way]!(consumer, async (item) => {
+          await time.sleep(100)
+          if (offsetOf(item) % 2 === 0) return
+          const committing = consumer.commit()
+          if (isAwaited) await committing
+        })
+        await time.sleep(30_000)
+        assert.equal(await committed(), 6)
+      }))
+  }
+
+  test(`${way}: a timer writes the buffer of a loop that does not wait, with each record once`, () =>
+    runApplication(async (application) => {
+      const { consumer, producer, committed } = await member(application)
+      const buffer: Item[] = []
+      void WAYS[way]!(consumer, (item) => buffer.push(item))
+      while ((await committed()) < 6)
+        await producer.transaction(async (transaction) => {
+          const rows = buffer.splice(0)
+          await transaction.sendOffsets(consumer)
+          for (const row of rows) void transaction.send('out', { value: `${offsetOf(row)}` })
+        })
+      assert.equal((await application.records('out')).map(({ value }) => `${value}`).join(''), '012345')
+    }))
+}
+
+for (const isAwaited of [true, false]) {
+  test(`a handler whose sendOffsets names no record, ${isAwaited ? 'awaited' : 'not awaited'}, makes no dead letter`, (t) =>
+    runApplication(async (application) => {
+      t.mock.method(process, 'emitWarning', () => {})
+      const { kafka, consumer, producer, committed } = await member(application)
+      const deadLetters = { topic: 'out', producer: await kafka.producer() }
+      const copy = (): Promise<void> =>
+        producer.transaction(async (transaction) => {
+          const sending = transaction.sendOffsets(consumer)
+          if (isAwaited) await sending
+        })
+      await assert.rejects(consumer.forEach(copy, { deadLetters }), /is in progress/)
+      assert.deepEqual([await committed(), await application.records('out')], [0, []])
     }))
 }
 

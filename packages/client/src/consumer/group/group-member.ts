@@ -98,6 +98,8 @@ export class GroupMember implements CallHost {
   #losses = 0
   /** The delivery of a loop during whose current record `commit` was called. */
   #commitsLater: Delivery | null = null
+  /** Whether that call has begun or ended since the process last waited for input or a timer. */
+  #isAtCommit = false
 
   /** Creates the member and starts joining the group. */
   constructor({ client, coordinator, options, protocol, start, blockingRecords }: GroupMemberOptions) {
@@ -228,13 +230,22 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Commits the processed records. The caller may be the body of a loop, so the loop's record is committed too, once it
-   * is finished.
+   * Commits the processed records. A loop's record follows if the commit is the last step before the loop moves on. A
+   * body that goes on working may put the record into a buffer, which the caller has not stored.
    */
   async commit(): Promise<void> {
     const { ofLoop } = this.deliveries
-    if (ofLoop?.progress.yieldedOffset != null && !this.#callbacks.isInside) this.#commitsLater = ofLoop
-    await this.#commitTracked(this.partitions.uncommitted(), 'processed')
+    const offset = this.#callbacks.isInside ? null : ofLoop?.progress.yieldedOffset
+    const mark = (): void => {
+      if (offset == null || ofLoop?.progress.yieldedOffset !== offset) return
+      this.#commitsLater = ofLoop
+      this.#isAtCommit = true
+      this.#client.ports.timers.soon(() => {
+        this.#isAtCommit = false
+      })
+    }
+    mark()
+    await this.#commitTracked(this.partitions.uncommitted(), 'processed').finally(mark)
   }
 
   /** Called when a loop has finished a record or batch. Returns a promise if a commit has waited for that. */
@@ -242,7 +253,7 @@ export class GroupMember implements CallHost {
     const delivery = this.#commitsLater
     if (delivery === null) return null
     this.#commitsLater = null
-    if (delivery.hasEnded) return null
+    if (delivery.hasEnded || !this.#isAtCommit) return null
     delivery.confirm()
     return this.#commitOrReport([delivery.owned]).then(() => this.share.next() ?? undefined)
   }
