@@ -12,7 +12,7 @@ export const GROUP_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'share.assignor.offload.enable': 'Whether the assignment of a share group is computed in the background.',
   'share.auto.offset.reset': 'Where a share group starts in a partition that it has not consumed before.',
   'share.delivery.count.limit':
-    'The maximum number of delivery attempts of a record. After the last one, the record is archived.',
+    'The maximum number of delivery attempts of a record. After the last one, the record goes to the dead-letter topic. Without such a topic, it is dropped if this setting or its default is set, and otherwise delivered again.',
   'share.heartbeat.interval.ms': 'The heartbeat interval of the members of a share group.',
   'share.isolation.level': 'With read_committed, a share group receives no records of open or aborted transactions.',
   'share.partition.max.record.locks': 'The maximum number of record locks in a share-partition.',

@@ -59,7 +59,7 @@ test('of two values of a default, the safer one holds on both brokers', () => {
     ['offsets.retention.minutes', '1', '10080', '20000', null],
     ['producer.id.expiration.ms', '1', null, '86400001'],
     ['transactional.id.expiration.ms', '1', null, '604800001'],
-    ['group.share.delivery.count.limit', '2', null, '6'],
+    ['group.share.delivery.count.limit', '2', '5', '6', null],
     ['delete.topic.enable', null, 'false'],
     ['min.insync.replicas', '1', null, '2', '3'],
     ['transaction.state.log.min.isr', '1', null, '3'],

@@ -45,7 +45,8 @@ const RANKS: ReadonlyMap<string, Rank> = new Map<string, Rank>([
   ['offsets.retention.minutes', higherOrUnset(UNLIMITED)],
   ['producer.id.expiration.ms', higher],
   ['transactional.id.expiration.ms', higher],
-  ['group.share.delivery.count.limit', higher],
+  // Unless it is set, a share group drops no record.
+  ['group.share.delivery.count.limit', higherOrUnset(UNLIMITED)],
   ['delete.topic.enable', off],
   // Unless it is set, topics with three replicas need two, and the others one.
   ['min.insync.replicas', higherOrUnset(1.5)],

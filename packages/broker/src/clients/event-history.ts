@@ -37,6 +37,12 @@ const MESSAGES = {
   'group.offsets-expired': 'Offsets of the group have expired',
   'group.records-missed': 'A consumer of the group has asked for records that were deleted before it read them',
   'group.offset-beyond-end': 'A consumer of the group has asked for an offset beyond the end of a partition',
+  'group.locks-expired': 'The locks of records in a share group have expired before they were acknowledged',
+  'group.acknowledgement-rejected': 'An acknowledgement was rejected, because its member no longer held the records',
+  'group.record-repeated':
+    'A record of a share group has reached the delivery limit, and is delivered until it is accepted or rejected',
+  'group.record-dropped':
+    'A share group has dropped a record at share.delivery.count.limit. Unset the limit, or give the group a dead-letter topic',
   'transaction.timed-out':
     'A transaction was aborted, because it was open for longer than its transaction.timeout.ms. Its producer may report that it was fenced',
   'transaction.fenced': 'A transaction was aborted, because another producer has started with its transactional id',

@@ -108,9 +108,9 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     }))
     const rows = withAcknowledgements([...targets.failed, ...fetched.map(fetchedRow), ...emptyRows], results)
     parts.clients.of(context)?.readShared(rows)
-    const { lockMs: acquisitionLockTimeoutMs, deliveriesMax, hasDeadLetters } = shareDelivery.settings(groupId)
+    const { lockMs: acquisitionLockTimeoutMs, deliveriesMax, repeatsLast } = shareDelivery.settings(groupId)
     const deliveryCountLimit = request.wantsDeliveryCountLimit ? deliveriesMax : -1
-    const repeatsLastDelivery = request.repeatsLastDelivery && hasDeadLetters !== true
+    const repeatsLastDelivery = request.repeatsLastDelivery && repeatsLast === true
     return {
       errorCode: 0,
       acquisitionLockTimeoutMs,
@@ -198,7 +198,6 @@ function operationOf(
       recordsMax: request.maxRecords,
       rangeRecordsMax: request.batchSize,
       isExact: request.shareAcquireMode === RECORD_LIMIT,
-      repeatsLast: request.repeatsLastDelivery,
       closed,
       session,
     },

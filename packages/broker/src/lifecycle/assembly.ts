@@ -665,7 +665,7 @@ function makeHandling(
   const leaders = new LeaderOffsets({ ...shared, lines })
   const shareOffsets: ShareOffsets = new ShareOffsets({ ...shared, groups, states: shareStates, leaders })
   const newestImage = () => forwarding.caughtUp().then(image)
-  const late = lazyParts({ ...shared, persister: shareStates, shareCapacity, lines, newestImage })
+  const late = lazyParts({ ...shared, persister: shareStates, shareCapacity, lines, newestImage, onEvent })
   partitions.onExpired = (partition, endOffset) => {
     const expiry = { endOffset, rules: partition.rules, leaderEpoch: partition.leaderEpoch }
     void late.shareDelivery.use().then(({ retention }) => retention.expire(partition, expiry))

@@ -47,10 +47,13 @@ export class BoundReports {
     )
   }
 
-  #checkLockLimit({ counts: { locked, waiting } }: InFlightRecords, { recordsInFlightMax }: DeliveryRules): void {
+  #checkLockLimit(
+    { counts: { locked, waiting }, limitedCount }: InFlightRecords,
+    { recordsInFlightMax }: DeliveryRules,
+  ): void {
     const { counters, clock, logger } = this.#options
     const wasAtLimit = this.#isAtLockLimit
-    this.#isAtLockLimit = locked + waiting >= recordsInFlightMax
+    this.#isAtLockLimit = limitedCount >= recordsInFlightMax
     if (wasAtLimit || !this.#isAtLockLimit) return
     counters.lockLimits++
     if (clock.monotonicMs() < this.#nextLockLimitLogMs) return

@@ -41,6 +41,8 @@ export interface DeliveryRules {
   readonly recordsInFlightMax: number
   /** Whether a dead letter must be written before a record is archived. Defaults to false. */
   readonly hasDeadLetters?: boolean
+  /** Whether a record's last delivery is repeated until a consumer accepts or rejects it. Defaults to false. */
+  readonly repeatsLast?: boolean
 }
 
 /** Consecutive records that will not be delivered again, although no consumer has accepted them. */

@@ -37,6 +37,8 @@ interface ModelRecord {
   /** Whether a consumer has ever accepted or rejected the record, or the record has reached the delivery limit. */
   mayBeFinished: boolean
   readonly dueMs: number
+  /** When its last delivery was last repeated. */
+  repeatedMs?: number
 }
 
 class Fixture {
@@ -52,7 +54,11 @@ class Fixture {
 
   constructor(random: Random) {
     this.#random = random
-    this.#rules = { deliveriesMax: 2 + random.below(5), recordsInFlightMax: 5 + random.below(30) }
+    this.#rules = {
+      deliveriesMax: 2 + random.below(5),
+      recordsInFlightMax: 5 + random.below(30),
+      repeatsLast: random.below(2) === 0,
+    }
     this.#log = randomLog(random)
     this.#model = Array.from({ length: LOG_SIZE }, (_, offset) => {
       const isThere = this.#log.some(({ first, last, hasRecords }) => hasRecords && first <= offset && offset <= last)
@@ -80,8 +86,7 @@ class Fixture {
     if (!records.mayAcquire(this.#rules, this.#nowMs)) return
     const [recordsMax, isExact, memberId] = [1 + random.below(20), random.below(2) === 0, this.#anyMember()]
     const lockEndMs = this.#nowMs + LOCK_MS
-    const repeatsLast = memberId === 'c'
-    const wanted = { memberId, lockEndMs, recordsMax, rangeRecordsMax: 10, isExact, repeatsLast }
+    const wanted = { memberId, lockEndMs, recordsMax, rangeRecordsMax: 10, isExact }
     const end = records.readEnd(from, this.#nowMs)
     const batches = this.#read({ from, end })
     const acquired = records
@@ -93,7 +98,9 @@ class Fixture {
       assert.deepEqual([record.state, record.count + 1], ['free', deliveryCount])
       assert.ok(record.dueMs <= this.#nowMs, `${offset} is due`)
       assert.ok(deliveryCount <= this.#rules.deliveriesMax)
-      const isCounted = !repeatsLast || deliveryCount < this.#rules.deliveriesMax
+      const isCounted = !this.#rules.repeatsLast || deliveryCount < this.#rules.deliveriesMax
+      assert.ok(this.#nowMs >= (record.repeatedMs ?? -Infinity) + 500, `${offset} does not spin`)
+      if (!isCounted) record.repeatedMs = this.#nowMs
       Object.assign(record, {
         state: 'held',
         count: isCounted ? deliveryCount : record.count,
@@ -196,7 +203,9 @@ class Fixture {
   #verify(): void {
     const records = this.#records
     records.verify()
-    const inFlight = records.spans.filter(({ state, dueMs }) => isOpen(state) && dueMs === -Infinity)
+    const inFlight = records.spans.filter(
+      ({ state, dueMs, repeats }) => isOpen(state) && dueMs === -Infinity && repeats === 0,
+    )
     const size = inFlight.reduce((sum, { first, last }) => sum + last - first + 1, 0)
     assert.ok(size < 2 * this.#rules.recordsInFlightMax + 8)
     const { ranges, endOffset } = records.indexSnapshot()

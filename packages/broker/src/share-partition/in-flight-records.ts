@@ -29,6 +29,7 @@ import { FinishedRecords, isFinal, rangeOf } from './finished-records.ts'
 import { LogPass } from './log-pass.ts'
 import { type AcquiredRange, type Acquisition, RecordAcquirer } from './record-acquirer.ts'
 import { type Delivery, IDLE, type RecordSpan, RecordSpans } from './record-spans.ts'
+import { availableMs } from './repeats.ts'
 import { type SpanTotals, totalsOf } from './span-totals.ts'
 
 /** The limits for all share partitions of a broker. */
@@ -80,6 +81,9 @@ export class InFlightRecords {
   #lastTotals: SpanTotals
   /** Whether the last read was for delayed records. */
   #wasLastReadDelayed = false
+  #wasLastReadRepeat = false
+  /** The records that were archived at the delivery limit without a dead letter. The caller reports and removes them. */
+  readonly dropped: OffsetRange[] = []
 
   constructor(stored: StoredRecords, { isStored = true, index = null, limits }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored, limits?.finishedRuns)
@@ -124,6 +128,18 @@ export class InFlightRecords {
    * `nowMs` is wall-clock time.
    */
   nextOffset(nowMs: number, rules?: DeliveryRules): number {
+    return Math.min(this.#nextUnrepeated(nowMs, rules), this.#nextRepeat(nowMs))
+  }
+
+  /** Returns the offset of the repeating record that has been due for longest, or Infinity. */
+  #nextRepeat(nowMs: number): number {
+    let next = { first: Infinity, repeatMs: Infinity }
+    for (const span of this.#totals.repeating)
+      if (span.repeatMs < next.repeatMs && availableMs(span, nowMs) <= nowMs) next = span
+    return next.first
+  }
+
+  #nextUnrepeated(nowMs: number, rules?: DeliveryRules): number {
     const undelayed = this.#firstUndelayed(nowMs)
     return rules === undefined || this.#hasCapacity(rules) ? Math.min(undelayed, this.#firstDue(nowMs)) : undelayed
   }
@@ -131,13 +147,18 @@ export class InFlightRecords {
   /**
    * Returns the offset of the next read. This is `nextOffset`, except that reads of delayed records alternate with
    * reads of released and new records. In a large index, at least one range is always due, which would otherwise starve
-   * the released and new records. `logEnd` is the offset after the last record that consumers may read.
+   * the released and new records. For the same reason, reads of repeating records alternate with all others. `logEnd` is
+   * the offset after the last record that consumers may read.
    */
   chooseReadOffset(
     nowMs: number,
     { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number },
   ): number {
-    const next = this.nextOffset(nowMs, rules)
+    const next = this.#nextUnrepeated(nowMs, rules)
+    const repeat = this.#nextRepeat(nowMs)
+    const hasOthers = next < (this.#hasCapacity(rules) && !this.isFull ? logEnd : this.endOffset)
+    this.#wasLastReadRepeat = repeat !== Infinity && !(this.#wasLastReadRepeat && hasOthers)
+    if (this.#wasLastReadRepeat) return repeat
     const undelayed = this.#firstUndelayed(nowMs)
     // Records that were in flight at the previous leader are not treated as delayed, so that they are redelivered in
     // offset order.
@@ -168,7 +189,7 @@ export class InFlightRecords {
   }
 
   #hasCapacity({ recordsInFlightMax }: DeliveryRules): boolean {
-    return this.#totals.inFlight < recordsInFlightMax && this.#finished.hasCapacity
+    return this.#totals.limited < recordsInFlightMax && this.#finished.hasCapacity
   }
 
   /**
@@ -197,7 +218,11 @@ export class InFlightRecords {
     const later = (dueMs: number): number => (dueMs > nowMs ? dueMs : Infinity)
     const isDue = this.#firstDue(nowMs) !== Infinity
     const indexedMs = isDue ? Infinity : Math.max(nowMs + 1, this.#index.earliest?.dueMs ?? Infinity)
-    return this.#totals.available.reduce((first, { dueMs }) => Math.min(first, later(dueMs)), indexedMs)
+    const { available, repeating } = this.#totals
+    return [...available, ...repeating].reduce(
+      (first, span) => Math.min(first, later(availableMs(span, nowMs))),
+      indexedMs,
+    )
   }
 
   /** Called when the settings that determine due times have changed. */
@@ -219,6 +244,11 @@ export class InFlightRecords {
     const { locked, inFlight } = this.#totals
     const unfinished = this.endOffset - this.startOffset - this.#finished.count
     return { locked, waiting: inFlight - locked, delayed: unfinished - inFlight }
+  }
+
+  /** The number of in-flight records that count towards the limit. */
+  get limitedCount(): number {
+    return this.#totals.limited
   }
 
   /** The number of in-flight spans. A span is a run of consecutive records in the same state. */
@@ -258,7 +288,7 @@ export class InFlightRecords {
    */
   acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
     const acquirer = new RecordAcquirer(wanted, rules.deliveriesMax)
-    const capacity = rules.recordsInFlightMax - this.#totals.inFlight
+    const capacity = rules.recordsInFlightMax - this.#totals.limited
     new LogPass({ spans: this.#spans, finished: this.#finished, index: this.#index, acquirer, rules, capacity }).run(
       read,
     )
@@ -375,9 +405,9 @@ export class InFlightRecords {
       if (span.next !== null || !isMeant(span)) return span
       count += sizeOf([span])
       const next = this.#nextState(span, ACK_TYPES.release, rules)
-      if (next === 'available' || next === 'archiving')
-        return { ...IDLE, state: next, deliveryCount: span.deliveryCount, storing: 'due' }
+      if (next === 'available' || next === 'archiving') return { ...asStored({ ...span, next }), storing: 'due' }
       archived.push(stateBatch({ ...span, next }))
+      this.dropped.push(span)
       return IDLE
     })
     this.#finished.addUnsaved(archived)
@@ -512,9 +542,12 @@ export class InFlightRecords {
   endWrite(isStored: boolean, nowMs: number, rules: DeliveryRules): void {
     assert(this.#write !== null, 'endWrite must be preceded by beginWrite')
     this.#storedStart = isStored ? this.#write.startOffset : Number.NaN
-    if (isStored)
-      this.#finished.add(this.#spans.all.filter((span) => span.storing === 'in flight' && isFinishing(span)))
+    const done = isStored ? this.#spans.all.filter((span) => span.storing === 'in flight' && isFinishing(span)) : []
+    if (isStored) this.#finished.add(done)
     else this.#finished.addUnsaved(this.#write.finished)
+    for (const span of done)
+      if (span.next === 'archived' && !span.isRejected && span.deliveryCount >= rules.deliveriesMax)
+        this.dropped.push(span)
     this.#write = null
     this.#spans.changeAll((span) =>
       span.storing !== 'in flight' ? span : isStored ? asStored(span) : asNotStored(span),
@@ -558,14 +591,15 @@ function isFinishing({ next }: Delivery): boolean {
 }
 
 /** An acquisition is never stored, so releasing an unprocessed record has no stored state to undo. */
-function asUnprocessed({ deliveryCount }: RecordSpan): Delivery {
-  return { ...IDLE, state: 'available', deliveryCount: deliveryCount - 1 }
+function asUnprocessed({ deliveryCount, repeats }: RecordSpan): Delivery {
+  return { ...IDLE, state: 'available', deliveryCount: repeats > 0 ? deliveryCount : deliveryCount - 1, repeats }
 }
 
 function asStored(span: RecordSpan): Delivery {
-  const { next, deliveryCount, isRejected } = span
+  const { next, deliveryCount, isRejected, repeats, repeatMs } = span
   if (next === null) return { ...span, storing: 'nothing' }
-  return next === 'available' || next === 'archiving' ? { ...IDLE, state: next, deliveryCount, isRejected } : IDLE
+  if (next === 'available') return { ...IDLE, state: next, deliveryCount, repeats, repeatMs }
+  return next === 'archiving' ? { ...IDLE, state: next, deliveryCount, isRejected } : IDLE
 }
 
 function asNotStored(span: RecordSpan): Delivery {

@@ -14,6 +14,7 @@ import type { DelayedRange, DueIndex } from './due-index.ts'
 import type { FinishedRecords } from './finished-records.ts'
 import type { RecordAcquirer } from './record-acquirer.ts'
 import { type Delivery, IDLE, type RecordSpan, type RecordSpans } from './record-spans.ts'
+import { availableMs, repeated } from './repeats.ts'
 
 export interface LogPassOptions {
   readonly spans: RecordSpans
@@ -35,6 +36,7 @@ export class LogPass {
   #capacity: number
   /** The current offset of the pass. All lower offsets have been processed. */
   #at = 0
+  #read = { from: 0, nowMs: 0 }
 
   constructor(options: LogPassOptions) {
     this.#options = options
@@ -47,6 +49,7 @@ export class LogPass {
     // Ignore a read that starts beyond the end of the spans, because the offsets in between have not been read.
     if (first > spans.end) return
     this.#at = first
+    this.#read = { from, nowMs }
     for (const batch of batches) if (!this.#pass(batch)) break
     if (this.#at > first) index.replace({ first, last: this.#at - 1 }, { found: this.#delayed, nowMs })
     finished.addUnsaved(this.#gaps)
@@ -87,7 +90,14 @@ export class LogPass {
     const { acquirer, rules, spans } = this.#options
     if (last < this.#at) return true
     if (!acquirer.beginBatch()) return false
-    return this.#eachUnfinished(last, ({ first, last, state, deliveryCount: before }) => {
+    return this.#eachUnfinished(last, (part) => {
+      const { first, last, state, deliveryCount: before } = part
+      const { from, nowMs } = this.#read
+      // A repeating record gets a read of its own, when it is its turn.
+      if (part.repeats > 0 && (first !== from || availableMs(part, nowMs) > nowMs)) {
+        this.#at = last + 1
+        return true
+      }
       const isIdle = state === 'idle'
       if (isIdle && this.#capacity <= 0) return false
       const sizeMax = !isIdle ? Infinity : acquirer.isExact ? this.#capacity : rules.recordsInFlightMax
@@ -95,12 +105,14 @@ export class LogPass {
       const count = acquirer.allow(before, { run, size: Math.min(last - first + 1, sizeMax) })
       if (count === 0) return false
       if (isIdle) this.#capacity -= count
-      const { memberId, lockEndMs, repeatsLast } = acquirer.wanted
+      const { memberId, lockEndMs } = acquirer.wanted
       acquirer.add({ first, last: first + count - 1, deliveryCount: before + 1 })
       // A last delivery that is not counted leaves the record available, however its lock ends.
-      const countMax = repeatsLast === true && rules.hasDeadLetters !== true ? rules.deliveriesMax - 1 : Infinity
-      const deliveryCount = Math.min(before + 1, countMax)
-      this.#set(first + count - 1, { ...IDLE, state: 'acquired', deliveryCount, memberId, lockEndMs })
+      const counted =
+        rules.repeatsLast === true && before + 1 >= rules.deliveriesMax
+          ? { deliveryCount: rules.deliveriesMax - 1, ...repeated(part, nowMs) }
+          : { deliveryCount: before + 1 }
+      this.#set(first + count - 1, { ...IDLE, state: 'acquired', memberId, lockEndMs, ...counted })
       return true
     })
   }

@@ -17,8 +17,6 @@ export interface Acquisition {
   readonly rangeRecordsMax: number
   /** Whether `recordsMax` may split a batch. Otherwise the last batch is acquired whole. */
   readonly isExact: boolean
-  /** Whether the records' last delivery is repeated if the group has no dead-letter topic. Default: false. */
-  readonly repeatsLast?: boolean
 }
 
 export interface AcquiredRange {

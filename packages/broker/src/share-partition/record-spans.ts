@@ -31,6 +31,10 @@ export interface Delivery {
    * states.
    */
   readonly dueMs: number
+  /** How often this leader has made the record's last delivery without counting it. */
+  readonly repeats: number
+  /** The earliest time of the next such delivery, in wall-clock ms. -Infinity if there has been none. */
+  readonly repeatMs: number
 }
 
 export const IDLE: Delivery = {
@@ -42,6 +46,8 @@ export const IDLE: Delivery = {
   isRejected: false,
   storing: 'nothing',
   dueMs: -Infinity,
+  repeats: 0,
+  repeatMs: -Infinity,
 }
 
 export interface RecordSpan extends Delivery {
@@ -165,6 +171,8 @@ function isSame(a: Delivery, b: Delivery): boolean {
     a.next === b.next &&
     a.isRejected === b.isRejected &&
     a.storing === b.storing &&
-    a.dueMs === b.dueMs
+    a.dueMs === b.dueMs &&
+    a.repeats === b.repeats &&
+    a.repeatMs === b.repeatMs
   )
 }

@@ -6,13 +6,15 @@ import type { Partitions } from '../partition/partitions.ts'
 import type { SessionCapacity } from '../quotas/session-capacity.ts'
 import { type DeadLetterParts, DeadLetters } from './dead-letters.ts'
 import { ShareCounters } from './share-counters.ts'
-import { SharePartitions } from './share-partitions.ts'
+import { SharePartitions, type SharePartitionsOptions } from './share-partitions.ts'
 import type { SharePersister } from './share-persister.ts'
 import { ShareRetention } from './share-retention.ts'
 import { ShareSessions } from './share-sessions.ts'
 import { type ShareSettings, shareSettings } from './share-settings.ts'
 
-export interface ShareDeliveryOptions extends Omit<DeadLetterParts, 'settings' | 'counts'> {
+export interface ShareDeliveryOptions
+  extends Omit<DeadLetterParts, 'settings' | 'counts'>,
+    Pick<SharePartitionsOptions, 'onEvent'> {
   readonly partitions: Pick<Partitions, 'find' | 'deleteRecords'>
   readonly persister: SharePersister
   readonly config: () => BrokerConfig

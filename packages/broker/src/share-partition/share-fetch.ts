@@ -41,7 +41,6 @@ export interface ShareFetchRequest {
   readonly recordsMax: number
   readonly rangeRecordsMax: number
   readonly isExact: boolean
-  readonly repeatsLast?: boolean
   readonly closed: AbortSignal
   readonly session: { readonly isReplaced: boolean }
 }
@@ -218,12 +217,12 @@ export class ShareFetchOperation {
   }
 
   #acquire(found: readonly Found[]): ShareFetchResult[] {
-    const { memberId, recordsMax, rangeRecordsMax, isExact, repeatsLast = false } = this.#request
+    const { memberId, recordsMax, rangeRecordsMax, isExact } = this.#request
     const results: ShareFetchResult[] = []
     let left = recordsMax
     for (const { from, offset, lease, batches, nowMs } of found) {
       if (left <= 0) break
-      const wanted = { memberId, recordsMax: left, rangeRecordsMax, isExact, repeatsLast }
+      const wanted = { memberId, recordsMax: left, rangeRecordsMax, isExact }
       const acquired = from.acquire({ from: offset, batches, nowMs }, wanted)
       if (batches.length > 0) lease.served?.(batches.at(-1)!.last + 1)
       if (acquired.length === 0) continue

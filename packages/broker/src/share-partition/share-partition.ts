@@ -12,6 +12,7 @@
 import { deferred, type OffsetRange } from '@ottla/base'
 import type { Timer, Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
+import type { CoordinatorEvent } from '../coordinator/runtime/events.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Reader } from '../partition/partition-reads.ts'
@@ -38,6 +39,7 @@ export interface SharePartitionOptions extends StoredStateOptions {
   readonly counters: ShareCounters
   readonly deadLetters: Pick<DeadLetters, 'write'>
   readonly timers: Timers
+  readonly onEvent: (event: CoordinatorEvent) => void
   /** Settles when the previous instance of this share partition has completed its last write. */
   readonly after: Promise<unknown>
   /** Called once, when the share partition is closed. From then on, every request fails with `error`. */
@@ -279,7 +281,11 @@ export class SharePartition implements PartitionListener {
     const settings = this.#options.settings()
     const lockEndMs = this.#options.clock.monotonicMs() + settings.lockMs
     const acquired = this.#records!.acquire(read, { ...wanted, lockEndMs }, settings)
-    for (const { first, last } of acquired) this.#options.counters.rangeRecords.record(last - first + 1)
+    for (const { first, last, deliveryCount } of acquired) {
+      this.#options.counters.rangeRecords.record(last - first + 1)
+      if (settings.repeatsLast === true && deliveryCount >= settings.deliveriesMax)
+        this.#report({ cause: 'record-repeated' }, first)
+    }
     if (acquired.length > 0) this.#options.probes?.reach('share.records-acquired')
     this.#changed()
     return acquired
@@ -305,6 +311,7 @@ export class SharePartition implements PartitionListener {
     const result = this.#records.acknowledge(memberId, batches, { lockEndMs, rules })
     if (result !== 'done' && result !== 'to be stored') {
       this.#options.probes?.reach('share.ack-rejected')
+      this.#report({ cause: 'acknowledgement-rejected', error: result }, batches[0]?.firstOffset)
       return result
     }
     if (isRenewal) this.#options.probes?.reach('share.lock-renewed')
@@ -409,8 +416,19 @@ export class SharePartition implements PartitionListener {
     this.#end('NOT_LEADER_OR_FOLLOWER')
   }
 
+  #report(event: Omit<CoordinatorEvent, 'name' | 'partitions'>, fromOffset?: number): void {
+    const { topicName: topic, index: partition } = this.partition
+    this.#options.onEvent({ ...event, name: this.id.groupId, partitions: [{ topic, partition, fromOffset }] })
+  }
+
+  #reportDropped(): void {
+    for (const { first, last } of this.#records?.dropped.splice(0) ?? [])
+      for (let offset = first; offset <= last; offset++) this.#report({ cause: 'record-dropped' }, offset)
+  }
+
   #changed(): void {
     if (this.#error !== null) return
+    this.#reportDropped()
     this.#letters.check()
     if (this.#records !== null) this.#bounds.check(this.#records, this.#options.settings())
     if (!this.#isWriteScheduled && !this.#isWriting && this.#isUnsaved) this.#storeSoon()
@@ -482,6 +500,7 @@ export class SharePartition implements PartitionListener {
     else if (error !== 'UNKNOWN_TOPIC_OR_PARTITION') probes?.reach('share.write-failed')
     this.#isWriting = false
     records.endWrite(error === null, clock.monotonicMs(), settings())
+    this.#reportDropped()
     return error
   }
 
@@ -528,7 +547,9 @@ export class SharePartition implements PartitionListener {
     }
     const nowMs = this.#options.clock.monotonicMs()
     if (this.#records === null || this.#records.expiryMs > nowMs) return
-    const expired = this.#records.expire(nowMs, this.#options.settings())
+    const settings = this.#options.settings()
+    const expired = this.#records.expire(nowMs, settings)
+    if (expired > 0) this.#report({ cause: 'locks-expired', timeoutMs: settings.lockMs })
     if (expired > 0) this.#options.probes?.reach('share.lock-expired')
     this.#options.counters.lockTimeouts += expired
     this.#changed()

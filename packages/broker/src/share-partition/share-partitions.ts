@@ -13,11 +13,11 @@ import { DueTimes } from './due-times.ts'
 import { ALL_RUNS_MAX } from './finished-records.ts'
 import type { SharedLimits } from './in-flight-records.ts'
 import type { ShareCounters } from './share-counters.ts'
-import { SharePartition } from './share-partition.ts'
+import { SharePartition, type SharePartitionOptions } from './share-partition.ts'
 import type { SharePersister } from './share-persister.ts'
 import type { ShareSettings } from './share-settings.ts'
 
-export interface SharePartitionsOptions extends WithProbes {
+export interface SharePartitionsOptions extends WithProbes, Pick<SharePartitionOptions, 'onEvent'> {
   readonly persister: SharePersister
   readonly settings: (groupId: string) => ShareSettings
   readonly newestImage: () => Promise<unknown>
@@ -85,6 +85,7 @@ export class SharePartitions {
       persister,
       settings: () => settings(groupId),
       newestImage: this.#options.newestImage,
+      onEvent: this.#options.onEvent,
       delayMs: () => delayMs(topicId),
       dueTimes: this.#dueTimes,
       limits: this.#limits,

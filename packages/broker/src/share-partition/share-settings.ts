@@ -23,14 +23,17 @@ export interface ShareSettings extends DeliveryRules {
 export function shareSettings(image: MetadataImage, config: BrokerConfig, groupId: string): ShareSettings {
   const { values } = dynamicConfig(image, 'group', groupId)
   const text = (name: string): string => groupValue(GROUP_RESOURCE_KEYS.get(name)!, values, config)
+  const hasDeadLetters = text('errors.deadletterqueue.topic.name') !== ''
+  const isLimitSet = values.has('share.delivery.count.limit') || config.isSet('group.share.delivery.count.limit')
   return {
     deliveriesMax: Number(text('share.delivery.count.limit')),
+    repeatsLast: !hasDeadLetters && !isLimitSet,
     recordsInFlightMax: Number(text('share.partition.max.record.locks')),
     mayRenew: text('share.renew.acknowledge.enable') === 'true',
     lockMs: Number(text('share.record.lock.duration.ms')),
     isReadCommitted: text('share.isolation.level') === 'read_committed',
     deadLetterTopic: text('errors.deadletterqueue.topic.name'),
-    hasDeadLetters: text('errors.deadletterqueue.topic.name') !== '',
+    hasDeadLetters,
     copiesDeadLetters: text('errors.deadletterqueue.copy.record.enable') === 'true',
     offsetReset: offsetReset(text('share.auto.offset.reset')),
   }

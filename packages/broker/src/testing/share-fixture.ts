@@ -16,6 +16,7 @@ import type { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import type { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
 import type { TestBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { ClientActivity } from '../clients/client-activity.ts'
+import type { CoordinatorEvent } from '../coordinator/runtime/events.ts'
 import { shareFetch } from '../handlers/78-share-fetch.ts'
 import { shareAcknowledge } from '../handlers/79-share-acknowledge.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
@@ -54,6 +55,7 @@ export class ShareFixture {
   /** The offsets below which records were to be deleted. */
   readonly deletions: number[] = []
   readonly clients: ClientActivity
+  readonly events: CoordinatorEvent[] = []
   /** The only partition of the topic `dlq.t`. */
   letters: PartitionFixture | null = null
   /** A hook that is awaited whenever the broker catches up with the metadata store. */
@@ -95,6 +97,7 @@ export class ShareFixture {
     this.shares = new ShareDelivery({
       ...ports,
       persister: this.states,
+      onEvent: (event) => this.events.push(event),
       shareCapacity: new SessionCapacity(partitionCounter(ports.image)),
       newestImage: () => this.catchUp().then(ports.image),
       brokerId: 1,

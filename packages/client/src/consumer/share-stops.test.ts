@@ -10,10 +10,11 @@ import type { ShareRecord } from './share/share-record.ts'
 import type { ShareConsumer } from './share-consumer.ts'
 
 const JOINING = { group: 'g', topics: ['t'] }
-const WITH_DEAD_LETTERS = { 'errors.deadletterqueue.topic.name': 'dlq.t' }
+const LIMIT = { 'share.delivery.count.limit': '2' }
+const WITH_DEAD_LETTERS = { ...LIMIT, 'errors.deadletterqueue.topic.name': 'dlq.t' }
 const TEXT = { value: formats.text }
 
-/** Stores the records `a` and `b` for a group that allows two deliveries. */
+/** Stores the records `a` and `b` for a group. */
 async function setUp({ open }: Application, groupSettings: Record<string, string> = {}): Promise<void> {
   const kafka = open()
   const admin = await kafka.admin()
@@ -21,7 +22,7 @@ async function setUp({ open }: Application, groupSettings: Record<string, string
     { name: 't' },
     { name: 'dlq.t', configs: { 'errors.deadletterqueue.group.enable': 'true' } },
   ])
-  const settings = { 'share.auto.offset.reset': 'earliest', 'share.delivery.count.limit': '2', ...groupSettings }
+  const settings = { 'share.auto.offset.reset': 'earliest', ...groupSettings }
   const changes = Object.entries(settings).map(([name, value]) => ({ name, operation: 'set', value }) as const)
   await admin.incrementalAlterConfigs([{ resource: { type: 'group', name: 'g' }, changes }])
   for (const value of ['a', 'b']) await kafka.send('t', { value })
@@ -65,14 +66,23 @@ for (const [way, read] of Object.entries(FAILURES)) {
       const kafka = application.open()
       const counts: number[] = []
       void read(await kafka.shareConsumer(JOINING), ({ deliveryCount }) => counts.push(deliveryCount))
-      await application.time.sleep(70_000)
+      await application.time.sleep(200_000)
       await kafka.close()
-      const [least, most] = way.endsWith('expire') ? [5, 8] : way.endsWith('throws') ? [60, 100] : [100, 300]
+      const [least, most] = way.endsWith('expire') ? [12, 16] : [40, 60]
       assert.ok(least <= counts.length && counts.length <= most, `${counts.length} calls`)
-      assert.equal(Math.max(...counts), 2)
+      assert.equal(Math.max(...counts), 5)
       assert.match(`${await rest(application)}`, /^a\d,b\d$/)
       if (!way.endsWith('expire'))
         assert.match(warnings[0]!, /^OTTLA_RETRYING Group "g": offset \d of "t-0".*reject\(\)/)
+    }))
+
+  test(`with a limit that is set, ${way} drops the records at that limit`, () =>
+    runApplication(async (application) => {
+      await setUp(application, LIMIT)
+      let calls = 0
+      void read(await application.open().shareConsumer(JOINING), () => calls++)
+      await application.time.sleep(100_000)
+      assert.equal(calls, 4)
     }))
 
   test(`with a dead-letter topic, ${way} makes dead letters at the delivery limit`, (t) =>
@@ -89,7 +99,7 @@ for (const [way, read] of Object.entries(FAILURES)) {
 test('without a dead-letter topic, members that die drop no record, and reject() does', () =>
   runApplication(async (application) => {
     await setUp(application)
-    for (let crashes = 0; crashes < 4; crashes++) {
+    for (let crashes = 0; crashes < 8; crashes++) {
       const kafka = application.open()
       const records = (await kafka.shareConsumer(JOINING)).records()
       await records.next()
@@ -98,7 +108,7 @@ test('without a dead-letter topic, members that die drop no record, and reject()
     }
     await using kafka = application.open()
     for await (const record of (await kafka.shareConsumer(JOINING)).records()) {
-      assert.equal(`${record.value}${record.deliveryCount}`, 'a2')
+      assert.equal(`${record.value}${record.deliveryCount}`, 'a5')
       record.reject()
       break
     }

@@ -28,8 +28,8 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     forgottenTopicsData: array({ topicId: uuid, partitions: array(int32) }),
     // An Ottla extension: requests `deliveryCountLimit` in the response.
     wantsDeliveryCountLimit: bool.tag(10_000, 1).default(false).ignorable(),
-    // An Ottla extension: unless the group has a dead-letter topic, the records of this fetch are not archived at the
-    // delivery limit. Their last delivery is repeated instead.
+    // An Ottla extension: requests `repeatsLastDelivery` in the response. Brokers before 3.0 repeat last deliveries only
+    // for such a request.
     repeatsLastDelivery:     bool.tag(10_001, 1).default(false).ignorable(),
     // An Ottla extension, in a session's first request: the member keeps its locks across a reconnect. It numbers its
     // sessions from 1, and lists the records that it holds. Its other records are released as unprocessed.
@@ -49,7 +49,7 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     // An Ottla extension that is sent only if the client requests it. A broker that sends it also accepts acknowledge
     // type 100, which releases a record without increasing its delivery count.
     deliveryCountLimit:       int16.tag(10_000, 1).default(-1).ignorable(),
-    // An Ottla extension: confirms that the request's `repeatsLastDelivery` applies.
+    // An Ottla extension: whether the group repeats last deliveries.
     repeatsLastDelivery:      bool.tag(10_001, 1).default(false).ignorable(),
     // An Ottla extension that answers `sessionNumber`: how long the session outlasts its connection, and which of the
     // `heldRecords` the member still holds.

@@ -21,8 +21,8 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/share-partition/in-flight-records.ts',
-        from: 'return this.#totals.inFlight < recordsInFlightMax',
-        to: 'return this.#totals.inFlight + this.#finished.count < recordsInFlightMax',
+        from: 'return this.#totals.limited < recordsInFlightMax',
+        to: 'return this.#totals.limited + this.#finished.count < recordsInFlightMax',
       },
     ],
   },

@@ -63,8 +63,8 @@ export class ShareRecord implements ConsumerRecord {
 
   /**
    * Releases the record for redelivery to any member. At the delivery limit, 5 by default, the record goes to the
-   * group's dead-letter topic. Without such a topic, the last delivery is repeated, except that Apache Kafka archives
-   * the record.
+   * group's dead-letter topic. Without such a topic, the last delivery is repeated. The record is dropped instead if
+   * `share.delivery.count.limit` is set, and always on Apache Kafka.
    */
   release(): void {
     this.#records.acknowledge(this.#held, 'release')
