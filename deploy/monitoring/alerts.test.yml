@@ -352,6 +352,7 @@ tests:
       - { series: 'ottla_background_task_failures{instance="b",task="metadata-member"}', values: '1x10' }
       - { series: 'ottla_background_task_failures{instance="a",task="outdated-client"}', values: '1x10' }
       - { series: 'ottla_problem{kind="group-records-expired",subject="analytics"}', values: '1x10' }
+      - { series: 'ottla_problem{kind="group-records-dropped",subject="mails"}', values: '1x10' }
       - { series: 'ottla_problem{kind="group-unsubscribed",subject="mailer"}', values: '1x10' }
       - { series: 'ottla_group_lag_seconds{instance="a",consumergroup="steady"}', values: '2000x10' }
       - { series: 'ottla_group_verdict{instance="a",consumergroup="steady",verdict="catching-up"}', values: '1x10' }
@@ -365,6 +366,7 @@ tests:
           - { labels: '{alertname="OttlaEtcdMemberDown",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaClientTooOld",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaGroupRecordsExpired",severity="ticket"}', value: 1 }
+          - { labels: '{alertname="OttlaGroupRecordsDropped",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaGroupUnsubscribed",severity="ticket"}', value: 1 }
           - { labels: '{alertname="OttlaGroupVeryLate",severity="page",consumergroup="wavering"}', value: 1 }
   - name: a group that cannot read gets a ticket, unless that ends within minutes

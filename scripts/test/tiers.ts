@@ -305,6 +305,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
           'clients/new-topics',
           'security/oauth',
           'security/sasl',
+          'clients/replays',
           'clients/share-groups',
           'security/tls',
         ),

@@ -75,6 +75,9 @@ export function adviceOf(events: readonly RecentEvent[], { advice }: EventLangua
 
 const was = ({ event }: EventWords): string => (event.clients.length > 1 ? 'were' : 'was')
 
+const recordOf = ({ places, event }: EventWords): string =>
+  `The record at offset ${event.partitions[0]?.fromOffset ?? '?'} of ${places}`
+
 const COMMIT_REJECTIONS: Readonly<Record<string, string>> = {
   UNKNOWN_MEMBER_ID: 'it was no longer a member',
   GROUP_ID_NOT_FOUND: 'it was no longer a member',
@@ -151,6 +154,11 @@ export const ENGLISH_EVENTS: EventLanguage = {
       `${who} asked for deleted records, and missed ${event.offsets} offsets: ${moves}.`,
     'offset-beyond-end': ({ who, moves }) =>
       `${who} asked for an offset beyond the end of the log, which would move ${moves}.`,
+    'locks-expired': ({ places, timeout }) =>
+      `Records of ${places} were not acknowledged within their lock of ${timeout}.`,
+    'acknowledgement-rejected': ({ moves }) => `An acknowledgement of ${moves} came too late, and was rejected.`,
+    'record-repeated': (words) => `${recordOf(words)} reached the delivery limit, and is delivered again and again.`,
+    'record-dropped': (words) => `${recordOf(words)} was dropped at the delivery limit.`,
     'transaction-timed-out': ({ who, timeout }) =>
       `A transaction of ${who} was aborted, because it exceeded its timeout of ${timeout}.`,
     'transaction-fenced': ({ who, other }) =>
@@ -167,6 +175,9 @@ export const ENGLISH_EVENTS: EventLanguage = {
     'offsets-expired': 'Without an offset, a consumer starts where its auto.offset.reset says.',
     'records-missed':
       'After deleted records, a consumer continues where its auto.offset.reset says. With latest, it skips the remaining records too.',
+    'locks-expired': 'Fetch fewer records at a time, renew their locks, or raise share.record.lock.duration.ms.',
+    'record-repeated': 'If a record can never succeed, reject it, or give the group a dead-letter topic.',
+    'record-dropped': 'To drop no more, unset share.delivery.count.limit, or give the group a dead-letter topic.',
     'transaction-timed-out':
       'After a timeout, a producer may report that a newer instance has fenced it. Commit sooner, or raise transaction.timeout.ms.',
     'transaction-fenced': 'Unless the producer has restarted, give each process its own transactional.id.',

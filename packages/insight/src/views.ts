@@ -136,6 +136,8 @@ export interface ProblemValues {
   readonly minutes?: number
   /** The number of offsets whose records were deleted before the group consumed them. */
   readonly expired?: number
+  /** The number of records that a share group has dropped at its delivery limit. */
+  readonly dropped?: number
   /** Set if no member of the group consumes the topic. */
   readonly unsubscribed?: true
   /** Set if the topic is not assigned to the members that subscribe to it. */
@@ -411,6 +413,14 @@ export interface GroupSummary {
   readonly blockedBy?: BlockingTransaction
   /** Set while members are removed again and again, and the group makes no progress. It names the last of them. */
   readonly removalLoop?: { readonly clientId: string; readonly lastMs: number }
+  /** Set for an hour after a share group has dropped a record at its delivery limit. */
+  readonly dropped?: DroppedRecords
+}
+
+export interface DroppedRecords {
+  /** All that the brokers remember. */
+  readonly count: number
+  readonly lastMs: number
 }
 
 /**

@@ -14,7 +14,7 @@ import {
   listGroupOffsets,
   removeMembers,
 } from '@ottla/client/admin'
-import { AssignedConsumer, type ConsumerRecord, decodeSubscription } from '@ottla/client/consumer'
+import { AssignedConsumer, type ConsumerRecord, decodeSubscription, isReplayTopic } from '@ottla/client/consumer'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
@@ -72,7 +72,10 @@ async function progressOf(client: Client, group: GroupDescription, clock: Clock)
   if (error !== null) return blocked(error.message)
   if (state !== 'Stable' && state !== 'Empty') return blocked(`group "${groupId}" is in state ${state}`)
   const committed = await listGroupOffsets(client, groupId)
-  const consumed = members.length > 0 ? members.flatMap(({ assignment }) => assignment) : committed
+  const assigned = members.flatMap(({ assignment }) => assignment)
+  // Replay topics are read without being assigned.
+  const replays = assigned.length === 0 ? [] : committed.filter(({ topic }) => isReplayTopic(topic))
+  const consumed = members.length > 0 ? [...assigned, ...replays] : committed
   if (consumed.length === 0) return blocked(`group "${groupId}" has no partitions`)
   // The subscribed topics are included, because a topic that was just created is not assigned yet.
   const names = new Set([...consumed.map(({ topic }) => topic), ...(await subscribedTopics(client, group))])

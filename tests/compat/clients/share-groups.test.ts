@@ -47,7 +47,10 @@ describe('share groups with Apache Kafka clients', obstacle === null ? {} : { sk
     await using broker = await BrokerProcess.start({ dataDir: directory.path })
     const connection = await connect(broker)
     await createTopic(connection, { name: 'jobs', partitions: 3 })
-    const configs = [{ name: 'share.auto.offset.reset', value: 'earliest', configOperation: SET }]
+    const configs = [
+      { name: 'share.auto.offset.reset', value: 'earliest', configOperation: SET },
+      { name: 'share.delivery.count.limit', value: `${DELIVERIES_MAX}`, configOperation: SET },
+    ]
     const resources = [{ resourceType: GROUP_RESOURCE, resourceName: 'workers', configs }]
     const altered = await connection.request(IncrementalAlterConfigs, { resources, validateOnly: false })
     assert.equal(errorName(altered.responses[0]!.errorCode), 'NONE')

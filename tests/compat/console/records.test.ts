@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, afterEach, before, describe, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { createTopics } from '@ottla/client/admin'
-import { GroupConsumer } from '@ottla/client/consumer'
+import { GroupConsumer, replayTopicOf } from '@ottla/client/consumer'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { readTopic, readValues } from '@ottla/client/testing/whole-topic.ts'
 import type { BrowserContextOptions, Page } from 'playwright-core'
@@ -157,8 +157,11 @@ describe('records in the console', await needs('chromium', 'kcat'), () => {
     const page = await open('mails-dlt')
     await send(await resendDialog(page))
     await page.getByText('6 records sent to mails').waitFor()
-    const records = await readTopic(console.client, 'mails')
-    const shapes = records.map(({ partition, key, value, headers }) => `${partition} ${key} ${value} ${headers.length}`)
+    const both = await Promise.all(
+      ['mails', replayTopicOf('mails', 'mails')].map((name) => readTopic(console.client, name)),
+    )
+    const shapes = both.flat().map(({ partition, key, value }) => `${partition} ${key} ${value}`)
+    assert.equal(both[0]!.length, 6)
     assert.deepEqual([shapes.length, new Set(shapes).size], [12, 6])
     assert.match(await ottla('group', 'replay-dead-letters', 'mails', '-t', 'mails-dlt'), /Replayed 0 /)
   })
@@ -175,10 +178,16 @@ describe('records in the console', await needs('chromium', 'kcat'), () => {
     await (await resendDialog(page)).getByText('5 records will be sent to bills').waitFor()
     const [, ...command] = (await dialog.locator('pre').textContent())!.split(' ')
     assert.match(await ottla(...command), /Replayed 5 /)
-    const own = (await readTopic(console.client, 'bills')).filter(({ key }) => `${key}` === 'customer-3')
+    const both = await Promise.all(
+      ['bills', replayTopicOf('bills', 'bills')].map((name) => readTopic(console.client, name)),
+    )
+    const own = both.flat().filter(({ key }) => `${key}` === 'customer-3')
     assert.deepEqual(
-      own.map(({ partition, value, headers }) => [partition, `${value}`, headers]),
-      ['broken 3', 'fixed 3'].map((value) => [own[0]!.partition, value, []]),
+      own.map(({ partition, value, headers }) => [partition, `${value}`, headers.map(({ key }) => key)]),
+      [
+        [own[0]!.partition, 'broken 3', []],
+        [own[0]!.partition, 'fixed 3', ['ottla-replay']],
+      ],
     )
   })
 

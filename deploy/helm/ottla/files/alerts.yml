@@ -271,6 +271,14 @@ groups:
           summary: "Records were deleted before group {{ $labels.subject }} consumed them"
           action: Run "ottla top" for the topic. Raise its retention, and produce the records again if you need them.
           runbook: docs/reference/problems.md#records-have-expired-unread
+      - alert: OttlaGroupRecordsDropped
+        expr: max by (job, subject) (ottla_problem{kind="group-records-dropped"})
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Share group {{ $labels.subject }} has dropped records at its delivery limit"
+          action: Run "ottla group describe" for their offsets. Unset the limit, or give the group a dead-letter topic.
+          runbook: docs/reference/problems.md#a-share-group-has-dropped-records
       - alert: OttlaGroupUnsubscribed
         expr: max by (job, subject) (last_over_time(ottla_problem{kind="group-unsubscribed"}[2m]))
         for: 5m

@@ -1,7 +1,6 @@
 /** Reads groups and transactions without creating their internal topics, as unused-coordinators.ts explains. */
 import type { Client } from '@ottla/client'
-import { describeGroups, type GroupDescription, listTransactions } from '@ottla/client/admin'
-import { hasNoGroups, lacksTopic } from '@ottla/insight/offsets'
+import { describeGroups, type GroupDescription, hasNoGroups, lacksTopic, listTransactions } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 
 export const TRANSACTIONS_TOPIC = '__transaction_state'

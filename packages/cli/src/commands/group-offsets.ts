@@ -1,6 +1,5 @@
 /** Implements `ottla group export-offsets` and `delete-offsets`. reset-offsets.ts implements `reset-offsets`. */
-import { deleteGroupOffsets } from '@ottla/client/admin'
-import { committedOffsets } from '@ottla/insight/offsets'
+import { committedOffsets, deleteGroupOffsets } from '@ottla/client/admin'
 import { offsetsFile, offsetsFileWithTimes } from '../arguments/offsets-file.ts'
 import { parseTopicPartitions, partitionsOf } from '../arguments/topic-partitions.ts'
 import { describeGroup } from '../cluster/coordinators.ts'

@@ -60,13 +60,16 @@ async function fixture(t: TestContext) {
     const records = await Array.fromAsync((await kafka.reader({ assignments })).records())
     return records
       .filter(({ offset }) => offset > 0)
-      .map(({ partition, key, value, headers }) => `${partition} ${key} ${value} ${headers.map((one) => one.key)}`)
+      .map(({ partition, key, value, headers }) =>
+        `${partition} ${key} ${value} ${headers.map((one) => one.key)}`.replace(/,ottla-replay$/, ''),
+      )
       .sort()
   }
   return { admin, time, run, replayedTo: (topic: string) => time.until(read(topic)) }
 }
 
-const REPLAY = 'group replay-dead-letters g --topic dead'
+/** These tests read the original topics themselves. group-replay-readers.test.ts tests who receives a replay. */
+const REPLAY = 'group replay-dead-letters g --topic dead --reach all'
 
 test("replays each of a group's dead letters once, as it was, to its partition", async (t) => {
   const { run, replayedTo } = await fixture(t)
@@ -86,14 +89,20 @@ test("replays each of a group's dead letters once, as it was, to its partition",
   assert.equal((await run('group replay-dead-letters g --topic typo')).code, 4)
 })
 
-test('stops at a dead letter whose partition is gone, and continues after the remedy that it prints', async (t) => {
+test('a dead letter whose partition is gone blocks no other, is not deleted, and waits for a remedy', async (t) => {
   const { run, replayedTo, admin, time } = await fixture(t)
   await time.until(admin.deleteTopics(['b']))
-  const { code, text } = await run(REPLAY)
-  assert.deepEqual([code, await replayedTo('a')], [4, ['2 k one tenant']])
-  assert.equal((await run(/"b-0" does not exist.*: ottla (.*)/.exec(text)![1]!)).code, 0)
-  assert.equal((await run(REPLAY)).code, 0)
-  assert.deepEqual(await replayedTo('a'), ['1 k null tenant', '2 k one tenant'])
+  for (const count of [2, 0]) {
+    const { code, text } = await run(`${REPLAY} --delete-replayed`)
+    assert.match(
+      text,
+      new RegExp(`Replayed ${count} .*Cannot replay 1 dead letter: the partition "b-0" does not exist`, 's'),
+    )
+    assert.deepEqual([code, await replayedTo('a')], [4, ['1 k null tenant', '2 k one tenant']])
+  }
+  await time.until(admin.createTopics([{ name: 'b' }]))
+  assert.match((await run(REPLAY)).text, /Replayed 1 /)
+  assert.deepEqual(await run(REPLAY), { code: 0, text: 'Replayed 0 dead letters of g\n' })
 })
 
 test('a dead letter that its topic rejects is named, and repeats no other', async (t) => {
@@ -160,7 +169,7 @@ test("each of a group's dead-letter topics has a progress of its own", async (t)
   const { kafka, time, run, add, values } = await withLetters(t, 'ab')
   await time.until((await time.until(kafka.admin())).createTopics([{ name: 'second' }]))
   for (const value of 'cde') await time.until(kafka.send('second', letterOf(value, 0)))
-  const second = 'group replay-dead-letters g --topic second'
+  const second = 'group replay-dead-letters g --topic second --reach all'
   await run(REPLAY)
   await run(second)
   assert.equal((await values()).sent, 'abcde')

@@ -4,17 +4,18 @@
  */
 import type { Client } from '@ottla/client'
 import { describeTopics, listOffsets } from '@ottla/client/admin'
-import { AssignedConsumer, type ConsumerRecord, type OriginalRecord, originalOf } from '@ottla/client/consumer'
 import {
-  checkDeletion,
-  errorsOf,
-  executeRecordDeletion,
-  type Progress,
-  RejectedRecordError,
-  Replay,
-  replayIdOf,
-} from '@ottla/insight/changes'
+  AssignedConsumer,
+  type ConsumerRecord,
+  type OriginalRecord,
+  originalOf,
+  replayHeaderOf,
+} from '@ottla/client/consumer'
+import { type Copy, type Progress, RejectedRecordError, Replay, replayIdOf } from '@ottla/client/resend'
+import { checkDeletion, errorsOf, executeRecordDeletion, LetterRoutes } from '@ottla/insight/changes'
+import { ClusterMemory } from '@ottla/insight/cluster'
 import { ProtocolError } from '@ottla/protocol'
+import { UsageError } from '../arguments/arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output/output.ts'
@@ -22,12 +23,16 @@ import { countOf, json, table } from '../output/output.ts'
 type Options = BrokerOptions & {
   readonly topic: string
   readonly count?: number
+  readonly to?: string
+  readonly reach?: 'group' | 'all'
   readonly deleteReplayed?: boolean
   readonly dryRun?: boolean
   readonly json?: boolean
 }
 
 export async function replayDeadLetters(context: CommandContext, group: string, options: Options): Promise<void> {
+  if (options.to !== undefined && options.reach !== undefined) throw new UsageError('Specify either --to or --reach')
+  if (options.to === options.topic) throw new UsageError('--to must name another topic than --topic')
   await using client = await context.openClient(options.bootstrap)
   const warn = (text: string): void => context.streams.writeError(`Warning: ${text}\n`)
   const settings = { ...options, group, signal: context.signal, nowMs: context.clock.wallMs(), warn }
@@ -37,31 +42,44 @@ export async function replayDeadLetters(context: CommandContext, group: string, 
   const partitions = described.partitions.map(({ partition }) => partition)
   const dryRun = options.dryRun === true
   await using replay = await Replay.open(client, { id: replayIdOf(group), topic, partitions, dryRun, signal })
-  const command = new ReplayCommand(client, { ...settings, replay })
+  const access = { client, memory: new ClusterMemory(context.clock) }
+  const routes = new LetterRoutes(access, { reach: options.reach, dryRun, signal })
+  const command = new ReplayCommand(client, { ...settings, replay, routes })
   await command.run(partitions)
   try {
     if (options.deleteReplayed === true) await command.deleteReplayed(topicId)
   } finally {
-    await show(context, command, settings)
+    await show(context, command, { ...settings, replayTopics: [...routes.replayTopics] })
   }
+  const { stranded } = command
+  if (stranded === null) return
+  throw new NotFoundError(
+    `Cannot replay ${countOf(stranded.count, 'dead letter')}: the partition "${stranded.partition}" does not exist. ` +
+      'Create it and run the command again, or move the rest to another topic with --to TOPIC',
+  )
 }
 
 async function show(
   context: CommandContext,
   command: ReplayCommand,
-  { group, ...options }: Options & { readonly group: string },
+  { group, replayTopics, ...options }: Options & { readonly group: string; readonly replayTopics: readonly string[] },
 ): Promise<void> {
   const { replayed, skipped, deleted } = command
   const partitions = [...command.targets.values()].sort(
     (a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition,
   )
-  if (options.json === true) return await print(context, json({ replayed, skipped, deleted, partitions }))
+  if (options.json === true) return await print(context, json({ replayed, skipped, deleted, partitions, replayTopics }))
   const rows = partitions.map(({ topic, partition, count }) => [topic, partition, count])
   if (rows.length > 0) await print(context, table(['TOPIC', 'PARTITION', 'RECORDS'], rows))
   await print(
     context,
     `${options.dryRun === true ? 'Would replay' : 'Replayed'} ${countOf(replayed, 'dead letter')} of ${group}\n`,
   )
+  if (replayTopics.length > 0)
+    await print(
+      context,
+      `Only ${group} receives them, while its consumers run with deadLetters and may read ${replayTopics.join(', ')}\n`,
+    )
   if (skipped > 0)
     await print(context, `Skipped ${countOf(skipped, 'record')} (of another group, or without an origin)\n`)
   if (deleted === undefined) return
@@ -72,6 +90,7 @@ async function show(
 type ReplayOptions = Options & {
   readonly group: string
   readonly replay: Replay
+  readonly routes: LetterRoutes
   readonly signal: AbortSignal
   readonly nowMs: number
   readonly warn: (text: string) => void
@@ -80,6 +99,8 @@ type ReplayOptions = Options & {
 class ReplayCommand {
   replayed = 0
   skipped = 0
+  /** The dead letters whose partitions no longer exist, and the first of these partitions. */
+  stranded: { readonly partition: string; count: number } | null = null
   deleted: number | undefined
   readonly targets = new Map<string, { readonly topic: string; readonly partition: number; count: number }>()
   /** A progress beyond the end, as after a truncation, says nothing about the records that are there now. */
@@ -139,7 +160,7 @@ class ReplayCommand {
   }
 
   async #replayRange(range: { topic: string; partition: number; from: number; until: number }): Promise<void> {
-    const { group, replay, count, signal } = this.#options
+    const { group, replay, routes, to, count, signal } = this.#options
     const reading = { assignments: [range], isolation: 'read_committed' } as const
     await using reader = await AssignedConsumer.open(this.#client, reading, { signal })
     const { partition } = range
@@ -150,9 +171,17 @@ class ReplayCommand {
       const original = originalOf(letter)
       end = letter.offset + 1
       if (original?.group !== group) this.skipped++
-      else if (!replay.has(letter)) {
+      else if (replay.has(letter)) continue
+      else if (to === undefined && !(await routes.hasTarget(original))) {
+        // The progress keeps a gap here, so a later run finds the dead letter again.
+        if (start < letter.offset && this.replayed > 0) replay.pass({ partition, start, end: letter.offset })
+        start = end
+        this.stranded ??= { partition: `${original.topic}-${original.record.partition}`, count: 0 }
+        this.stranded.count++
+      } else {
         if (this.replayed === replayedBefore) await this.#warnIfOld(letter)
-        await replay.send({ partition, start, end }, original).catch((error: Error) => this.#fail(error))
+        const copy = await this.#copyOf(original)
+        await replay.send({ partition, start, end }, copy).catch((error: Error) => this.#fail(error))
         this.#count(original)
         start = end
         if (this.replayed === count) break
@@ -161,6 +190,13 @@ class ReplayCommand {
     // A command for a mistyped group leaves no progress behind.
     if (start < end && (this.replayed > 0 || replay.progress.has(partition))) replay.pass({ partition, start, end })
     await replay.commit()
+  }
+
+  async #copyOf(original: OriginalRecord): Promise<Copy> {
+    const { to, routes, replay } = this.#options
+    if (to === undefined) return await routes.copyOf(original, { replay })
+    const { partition: _, headers, ...byKey } = original.record
+    return { topic: to, record: { ...byKey, headers: [...headers, replayHeaderOf(original)] } }
   }
 
   #count({ topic, record: { partition } }: OriginalRecord): void {

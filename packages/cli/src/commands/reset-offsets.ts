@@ -6,6 +6,7 @@
 import { decodeText } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { GroupPartition } from '@ottla/client/admin'
+import { committedOffsets } from '@ottla/client/admin'
 import {
   errorsOf,
   executeOffsetReset,
@@ -14,7 +15,6 @@ import {
   planOffsetReset,
   type ResetTarget,
 } from '@ottla/insight/changes'
-import { committedOffsets } from '@ottla/insight/offsets'
 import { LIST_FILE_BYTES_MAX, parseDuration, parsePosition, UsageError } from '../arguments/arguments.ts'
 import { parseOffsetsFile } from '../arguments/offsets-file.ts'
 import { parseTopicPartitions, resolvePartitions, type TopicPartitions } from '../arguments/topic-partitions.ts'

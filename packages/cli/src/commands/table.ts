@@ -64,7 +64,11 @@ export async function sync(context: CommandContext, topics: readonly string[], o
   const endsCaughtUp = options.until !== undefined
   const place = placeOf(options)
   const registry = await registryOf(context, options)
-  await using client = await context.openClient(options.bootstrap)
+  // A sync has no group, so only its client id shows that it depends on its topics.
+  await using client = await context.openClient(options.bootstrap, {
+    clientId: 'ottla-table',
+    ...context.clientSettings,
+  })
   await using tables = await tablesAt(place, { ports: client.ports, isReadOnly: false })
   const progress = new Progress(streams, clock)
   const log = { level: endsCaughtUp ? 'warn' : 'info', format: 'human' } as const

@@ -1,8 +1,7 @@
 /** The tables of `kafka-consumer-groups.sh --describe` for one group. */
 import type { Client } from '@ottla/client'
-import { adminRequest, endOffsets, errorOf, type GroupDescription } from '@ottla/client/admin'
+import { adminRequest, committedOffsets, endOffsets, errorOf, type GroupDescription } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
-import { committedOffsets } from '@ottla/insight/offsets'
 import { ProtocolError } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { describeGroup } from '../cluster/coordinators.ts'

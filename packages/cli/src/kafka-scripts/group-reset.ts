@@ -1,8 +1,8 @@
 /** `kafka-consumer-groups.sh --reset-offsets`. */
 import type { Client } from '@ottla/client'
+import { committedOffsets } from '@ottla/client/admin'
 import { partitionKey } from '@ottla/client/consumer'
 import { errorsOf, executeOffsetReset, planOffsetReset, type ResetTarget } from '@ottla/insight/changes'
-import { committedOffsets } from '@ottla/insight/offsets'
 import { parsePosition, UsageError } from '../arguments/arguments.ts'
 import { nameCell } from '../arguments/offsets-file.ts'
 import { parseTopicPartitions, resolvePartitions } from '../arguments/topic-partitions.ts'

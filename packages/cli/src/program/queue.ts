@@ -1,5 +1,5 @@
 /** Defines the `ottla queue` command and its options. program.ts assembles the full command tree. */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { brokerCommand, brokerGroup, type Runner, wholeUpTo } from './command-options.ts'
 
 export function addQueue(program: Command, run: Runner): void {
@@ -20,6 +20,12 @@ export function addQueue(program: Command, run: Runner): void {
   brokerCommand(queue, 'retry <queue>', 'move dead jobs back into the queue; each job is retried only once')
     .option('-n, --count <count>', 'maximum number of jobs to retry, oldest first', count)
     .option('--job <partition:offset>', 'retry only this job; "ottla queue dead --json" shows its position')
+    .addOption(
+      new Option(
+        '--reach <readers>',
+        "'all' retries even if other readers of the queue's topic get the jobs again",
+      ).choices(['all']),
+    )
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).retry(context, name, options)))
   brokerCommand(queue, 'pause <queue>', 'stop the workers of a queue from starting jobs').action((name, options) =>

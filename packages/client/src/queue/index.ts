@@ -1,7 +1,7 @@
 /** Job queues on share groups. */
 export { deadLetterHeader } from './dead-job.ts'
 export { type ActiveJob, attemptOf, copyOfJob, type Job, originOf, type Postponed } from './job.ts'
-export { countJobs, deadRanges, type JobCounts, retryGroupOf } from './job-counts.ts'
+export { countJobs, deadRanges, type JobCounts, retryGroupOf, topicsOf } from './job-counts.ts'
 export type { JobStatus } from './job-results.ts'
 export { fullWindows, fullWindowText } from './job-window.ts'
 export { controlTopicOf, readPaused, setPaused } from './pausing.ts'

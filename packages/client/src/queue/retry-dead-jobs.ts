@@ -1,7 +1,7 @@
 /**
- * Moves dead letters back to their topics. One transaction adds the jobs and commits the dead-letter topic's offsets,
- * so each job is requeued exactly once, even after a crash or with a concurrent call. Dead letters are deleted after
- * each commit, because they would be requeued again when the offsets expire. The offsets are never deleted:
+ * Moves dead letters back to their topics, through resend/replay.ts, so each job is requeued exactly once, even after a
+ * crash or with a concurrent call. Dead letters are deleted after each commit,
+ * because they would be requeued again when the offsets expire. The offsets are never deleted:
  * DeleteGroups is not fenced, and could remove the offsets of a later call.
  *
  * A log can be deleted only from its start, so the same transaction appends the letters that must stay. Its marker then
@@ -11,6 +11,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { abortOf } from '../abort.ts'
 import { deleteRecords } from '../admin/records.ts'
 import { listShareOffsets } from '../admin/share-group-offsets.ts'
+import { describeTopics } from '../admin/topics.ts'
 import type { Client } from '../client.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
@@ -18,8 +19,9 @@ import type { NewOffset } from '../consumer/group/offset-requests.ts'
 import { Coordinator } from '../coordinator.ts'
 import { UsageError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
-import { Producer } from '../producer/producer.ts'
+import type { RecordMetadata } from '../producer/delivery-reports.ts'
 import { sizeOf } from '../producer/producer-record.ts'
+import { Replay } from '../resend/replay.ts'
 import { deadLetterHeader, jobIn } from './dead-job.ts'
 import { type DeadRange, deadRanges, retryGroupOf, topicsOf } from './job-counts.ts'
 import { groupSettings } from './queue-setup.ts'
@@ -79,8 +81,18 @@ export async function moveDeadJobs(
     throw new UsageError(`Cannot retry the dead jobs of "${queue}": the group needs the settings ${settings}`)
   }
   const topics = topicsOf(queue, await listShareOffsets(new Coordinator(client, queue), abort))
-  await using mover = new DeadJobMover(client, { queue, topics, countMax, only })
-  const all = await mover.fenceOthers(() => deadRanges(client, { queue, deadTopic }, abort))
+  const { partitions } = (await describeTopics(client, [deadTopic], abort))[0]!
+  await using replay = await Replay.open(client, {
+    id: retryGroupOf(queue),
+    topic: deadTopic,
+    partitions: partitions.map(({ partition }) => partition),
+    dryRun: false,
+    signal: abort.signal ?? new AbortController().signal,
+    mayAbort: true,
+    noteOf: (offset, own): string => mover.markersFrom(offset, own),
+  })
+  const mover = new DeadJobMover(client, { queue, topics, countMax, only, replay })
+  const all = await deadRanges(client, { queue, deadTopic }, abort)
   const ranges = only === undefined ? all : all.filter(({ partition }) => partition === only.partition)
   if (only !== undefined && !(await mover.hasJobAt(ranges[0], { ...abort, offset: only.offset }))) {
     const place = `offset ${only.offset} of "${deadTopic}-${only.partition}"`
@@ -100,6 +112,7 @@ interface Selection {
   readonly topics: readonly string[]
   readonly countMax: number
   readonly only: Position | undefined
+  readonly replay: Replay
 }
 
 class DeadJobMover {
@@ -107,21 +120,19 @@ class DeadJobMover {
   kept = 0
   readonly #client: Client
   readonly #selection: Selection
-  readonly #producer: Producer
   /** Those of the current partition. */
   #markers: readonly number[] = []
 
   constructor(client: Client, selection: Selection) {
     this.#client = client
     this.#selection = selection
-    // The producer's size limit is raised so that only the topics' size limits apply.
-    const options = { autoCreateTopics: false, isRelay: true, recordBytesMax: BYTES_MAX }
-    this.#producer = new Producer(client, { ...options, transactionalId: retryGroupOf(selection.queue) })
   }
 
-  /** Fences earlier calls so that they can no longer commit, and then calls `read`. */
-  async fenceOthers<T>(read: () => Promise<T>): Promise<T> {
-    return await this.#producer.transaction(read)
+  /** Lists the markers from this offset on. That of the running transaction follows the last letter that it appends. */
+  markersFrom(offset: number, appended: readonly RecordMetadata[]): string {
+    const own = appended.slice(-1).map((last) => last.offset + 1)
+    this.#markers = [...this.#markers, ...own].filter((at) => at >= offset).slice(-MARKERS_MAX)
+    return this.#markers.join()
   }
 
   async hasJobAt(range: DeadRange | undefined, { offset, ...abort }: { offset: number; signal?: AbortSignal }) {
@@ -152,17 +163,13 @@ class DeadJobMover {
     else await this.#deleteBefore({ ...range, offset: range.until })
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#producer.close()
-  }
-
   #isJob(letter: ConsumerRecord): boolean {
     return letter.value !== null && this.#selection.topics.includes(deadLetterHeader(letter, 'topic') ?? '')
   }
 
   /** Requeues or appends each letter, and deletes the partition's records below `offset`. */
   async #commit(letters: readonly ConsumerRecord[], offset: number): Promise<void> {
-    const { queue, only } = this.#selection
+    const { queue, only, replay } = this.#selection
     const { topic, partition } = letters[0]!
     const other = letters.map((letter) => deadLetterHeader(letter, 'group') ?? queue).find((name) => name !== queue)
     if (other !== undefined) {
@@ -170,21 +177,20 @@ class DeadJobMover {
       throw new UsageError(`Cannot retry the dead jobs of "${queue}": ${reason}`)
     }
     const isChosen = (letter: ConsumerRecord) => this.#isJob(letter) && letter.offset === (only ?? letter).offset
-    const { jobs = [], others = [] } = Object.groupBy(letters, (letter) => (isChosen(letter) ? 'jobs' : 'others'))
-    await this.#producer.transaction(async (transaction) => {
-      for (const letter of jobs) void transaction.send(deadLetterHeader(letter, 'topic')!, jobIn(letter))
-      const copies = await Promise.all(
-        others.map(({ key, value, headers, timestampMs }) =>
-          transaction.send(topic, { partition, key, value, headers, timestampMs }),
-        ),
-      )
-      const own = copies.slice(-1).map((last) => last.offset + 1)
-      this.#markers = [...this.#markers, ...own].filter((at) => at >= offset).slice(-MARKERS_MAX)
-      const offsets = [{ topic, partition, offset, metadata: this.#markers.join() }]
-      await transaction.sendOffsets({ group: retryGroupOf(queue), offsets })
-    })
-    this.retried += jobs.length
-    if (only === undefined) this.kept += others.length
+    let start = replay.progressIn(partition).offset
+    for (const letter of letters) {
+      const { key, value, headers, timestampMs } = letter
+      const copy = isChosen(letter)
+        ? { topic: deadLetterHeader(letter, 'topic')!, record: jobIn(letter) }
+        : { topic, record: { partition, key, value, headers, timestampMs } }
+      await replay.send({ partition, start, end: letter.offset + 1 }, copy)
+      start = letter.offset + 1
+    }
+    replay.pass({ partition, start, end: offset })
+    await replay.commit()
+    const jobs = letters.filter(isChosen).length
+    this.retried += jobs
+    if (only === undefined) this.kept += letters.length - jobs
     await this.#deleteBefore({ topic, partition, offset })
   }
 

@@ -9,7 +9,7 @@ import { english as T } from './texts-en.ts'
 const [PLAN, RESEND] = ['topics/t.dlq/records/resend-plan?', 'topics/t.dlq/records/resend?']
 
 function step(sent: number, fields: Partial<ResendStep> = {}): ResendStep {
-  const counts = { sent, alreadySent: 1, withoutOrigin: 2, leftOut: 3 }
+  const counts = { sent, alreadySent: 1, withoutOrigin: 2, withoutTarget: 4, leftOut: 3 }
   return { ...counts, targets: [{ topic: 't', records: sent }], groups: ['g'], start: 'later', cursor: null, ...fields }
 }
 
@@ -31,7 +31,13 @@ async function dialog(t: TestContext, { plans = [] as unknown[], sends = [] as u
 test('the dialog adds up the steps of its plan, and sends what the plan has covered', async (t) => {
   const steps = () => [step(500, { start: 'first', cursor: 'later' }), step(700)]
   using page = await dialog(t, { plans: steps(), sends: steps() })
-  const counts = ['1,200 records will be sent to t.', T.alreadySent('2'), T.withoutOrigin('4'), T.notSent('6')]
+  const counts = [
+    '1,200 records will be sent to t.',
+    T.alreadySent('2'),
+    T.withoutOrigin('4'),
+    T.withoutTarget('8'),
+    T.notSent('6'),
+  ]
   assert.deepEqual([page.texts('[role=status] p'), page.isReady()], [counts, true])
   assert.deepEqual(page.texts('pre'), ['ottla group replay-dead-letters g --topic t.dlq'])
   await page.send()

@@ -32,6 +32,7 @@ export function SendAllDialog({ topic, queryString, hasLetters, onSent, onClose 
   const [destination, setDestination] = useState<'origin' | 'topic'>(hasLetters ? 'origin' : 'topic')
   const [target, setTarget] = useState(originOf(topic) ?? topic)
   const [again, setAgain] = useState(false)
+  const [reach, setReach] = useState<Resend['reach']>()
   const [sent, setSent] = useState<number | null>(null)
   const isOpen = useRef(true)
   useEffect(() => {
@@ -39,7 +40,11 @@ export function SendAllDialog({ topic, queryString, hasLetters, onSent, onClose 
       isOpen.current = false
     }
   }, [])
-  const resend: Resend = { ...(destination === 'topic' && { to: target.trim() }), ...(again && { again }) }
+  const resend: Resend = {
+    ...(destination === 'topic' && { to: target.trim() }),
+    ...(again && { again }),
+    ...(reach && { reach }),
+  }
   const pathOf = (action: string): string => `${apiPath('topics', topic, 'records', action)}?${queryString}`
   const { plan, failure, recount } = usePlan(pathOf('resend-plan'), resend)
   // Only the server can check a topic whose name is masked.
@@ -73,7 +78,13 @@ export function SendAllDialog({ topic, queryString, hasLetters, onSent, onClose 
   }
   const isCounted = plan !== null && plan.cursor === null
   const isWhole = isCounted && queryString === '' && destination === 'origin' && !again && plan.groups.length === 1
-  const command = isWhole ? ottlaCommand('group replay-dead-letters', plan.groups[0]!, ['--topic', topic]) : null
+  const command = isWhole
+    ? ottlaCommand('group replay-dead-letters', plan.groups[0]!, [
+        '--topic',
+        topic,
+        ...(reach ? ['--reach', reach] : []),
+      ])
+    : null
   return h(
     ChangeDialog,
     {
@@ -106,6 +117,16 @@ export function SendAllDialog({ topic, queryString, hasLetters, onSent, onClose 
           ),
       h('p', { class: 'dim' }, t.resendExplained[destination], ' ', t.resendRemembered),
       failure === null ? null : h(Failure, { failure, retry: recount }),
+      reach !== undefined || failure?.code === 'OTHER_READERS'
+        ? (['group', 'all'] as const).map((one) =>
+            h(Check, {
+              key: one,
+              label: t.reach[one],
+              checked: reach === one,
+              onChange: (isOn: boolean) => setReach(isOn ? one : undefined),
+            }),
+          )
+        : null,
       failure !== null || resend.to === '' ? null : h(Counts, { plan, again }),
       again || (isCounted && plan.alreadySent > 0)
         ? h(Check, { label: t.sendThoseToo, checked: again, onChange: setAgain })
@@ -129,6 +150,7 @@ function Counts({ plan, again }: { plan: ResendStep | null; again: boolean }): J
   const others = [
     [plan.alreadySent, again ? t.sentTwice : t.alreadySent],
     [plan.withoutOrigin, t.withoutOrigin],
+    [plan.withoutTarget, t.withoutTarget],
     [plan.leftOut, t.notSent],
   ] as const
   return h(
@@ -185,6 +207,7 @@ function sumOf(before: ResendStep, step: ResendStep): ResendStep {
     groups: [...new Set([...before.groups, ...step.groups])],
     alreadySent: before.alreadySent + step.alreadySent,
     withoutOrigin: before.withoutOrigin + step.withoutOrigin,
+    withoutTarget: before.withoutTarget + step.withoutTarget,
     leftOut: before.leftOut + step.leftOut,
     start: before.start,
     cursor: step.cursor,

@@ -48,6 +48,12 @@ export const chineseEvents: typeof englishEvents = {
       'records-missed': ({ who, moves, event }) =>
         `${who} 请求了已删除的消息，错过了 ${event.offsets} 个 offset：${moves}。`,
       'offset-beyond-end': ({ who, moves }) => `${who} 请求的 offset 超出了日志末尾：${moves}。`,
+      'locks-expired': ({ places, timeout }) => `${places} 的消息未在锁的 ${timeout}内得到确认。`,
+      'acknowledgement-rejected': ({ moves }) => `确认来得太晚，已被拒绝：${moves}。`,
+      'record-repeated': ({ places, event }) =>
+        `${places} 中 offset ${event.partitions[0]?.fromOffset ?? '?'} 的消息已达到投递上限，正在反复投递。`,
+      'record-dropped': ({ places, event }) =>
+        `${places} 中 offset ${event.partitions[0]?.fromOffset ?? '?'} 的消息达到投递上限，已被丢弃。`,
     },
     advice: {
       'session-expired': '没有心跳的成员已经退出或被阻塞，或者处理一条消息的时间超过了会话超时。',
@@ -55,6 +61,9 @@ export const chineseEvents: typeof englishEvents = {
       'rebalance-timed-out': TOO_SLOW,
       'instance-conflict': '请为每个进程设置不同的 group.instance.id。',
       'offsets-expired': '没有 offset 时，消费者从 auto.offset.reset 指定的位置开始。',
+      'locks-expired': '请减少每次获取的消息数、续期锁，或调大 share.record.lock.duration.ms。',
+      'record-repeated': '如果某条消息永远无法成功，请拒绝它，或为消费组设置死信主题。',
+      'record-dropped': '若不想再丢弃消息，请删除 share.delivery.count.limit，或为消费组设置死信主题。',
       'records-missed':
         '遇到已删除的消息后，消费者从 auto.offset.reset 指定的位置继续。若为 latest，其余消息也会被跳过。',
     },

@@ -156,7 +156,7 @@ export const englishRecords = {
   toOrigin: 'Back to their origin',
   toTopic: 'To a topic',
   resendExplained: {
-    origin: 'Each dead letter returns to its original topic and partition, without the headers of its failure.',
+    origin: 'Each dead letter returns to its own group alone, without the headers of its failure.',
     topic: 'Keys, values and headers are preserved. So are partitions, if the topic has the same number of them.',
   },
   resendRemembered: 'You can cancel and continue later: the cluster remembers what was resent, by default for 7 days.',
@@ -167,6 +167,11 @@ export const englishRecords = {
   sentTwice: (count: string) => `Of these, already resent: ${count}`,
   sendThoseToo: 'Include the records that were already resent',
   withoutOrigin: (count: string) => `Skipped because they name no origin: ${count}`,
+  withoutTarget: (count: string) => `Skipped because their topic or partition no longer exists: ${count}`,
+  reach: {
+    group: 'The group now runs Ottla 3 or later, with deadLetters (--reach group)',
+    all: 'Send them to all readers of their topic (--reach all)',
+  },
   notSent: (count: string) => `Skipped because of an aborted or open transaction, or masked values: ${count}`,
   sentSoFar: (sent: string, all: string) => `${sent} of ${all} sent`,
   allSent: (count: string, topics: string) => `${recordsText(count)} sent${topics === '' ? '' : ` to ${topics}`}`,

@@ -147,7 +147,7 @@ export const chineseRecords: typeof englishRecords = {
   toOrigin: '发回原处',
   toTopic: '发到某个主题',
   resendExplained: {
-    origin: '每条死信都会回到原来的主题和分区，并去掉记录失败信息的消息头。',
+    origin: '每条死信只会回到它自己的消费组，并去掉记录失败信息的消息头。',
     topic: '键、值和消息头保持不变；如果该主题的分区数相同，分区也保持不变。',
   },
   resendRemembered: '可以取消，之后再继续：集群会记住哪些消息已经发送，默认保留 7 天。',
@@ -158,6 +158,11 @@ export const chineseRecords: typeof englishRecords = {
   sentTwice: (count) => `其中 ${count} 条之前已经发送。`,
   sendThoseToo: '包括之前已经发送的消息',
   withoutOrigin: (count) => `跳过 ${count} 条：没有注明来源。`,
+  withoutTarget: (count) => `跳过 ${count} 条：其主题或分区已不存在。`,
+  reach: {
+    group: '该消费组现在使用 Ottla 3 或更高版本，并设置了 deadLetters（--reach group）',
+    all: '发送给其主题的所有读取者（--reach all）',
+  },
   notSent: (count) => `跳过 ${count} 条：其事务已中止或尚未结束，或部分值已隐藏。`,
   sentSoFar: (sent, all) => `已发送 ${all} 条中的 ${sent} 条`,
   allSent: (count, topics) => `已${topics === '' ? '' : `向 ${topics} `}发送 ${count} 条消息`,

@@ -191,16 +191,22 @@ export const chinese: Texts = {
             advice: '请检查消费者是否在运行，以及其日志中是否有反复失败的消息。',
           }
     },
-    'group-late': ({ group, minutes, topic, expired }) =>
-      expired === undefined
+    'group-late': ({ group, minutes, topic, expired, dropped }) =>
+      dropped !== undefined
         ? {
-            message: `消费组“${group}”落后 ${minutes} 分钟。`,
-            advice: '请增加消费者，或查明它们变慢的原因。',
+            message: `消费组“${group}”在达到投递上限后丢弃了 ${dropped} 条消息。`,
+            advice:
+              '请删除 share.delivery.count.limit，或为消费组设置死信主题。运行 ottla group describe 可查看 offset。',
           }
-        : {
-            message: `主题“${topic}”中最多 ${expired} 条消息在消费组“${group}”读取之前已被删除。`,
-            advice: '请延长保留时间，必要时重新发送这些消息。如果接受丢失，请运行 ottla group reset-offsets。',
-          },
+        : expired === undefined
+          ? {
+              message: `消费组“${group}”落后 ${minutes} 分钟。`,
+              advice: '请增加消费者，或查明它们变慢的原因。',
+            }
+          : {
+              message: `主题“${topic}”中最多 ${expired} 条消息在消费组“${group}”读取之前已被删除。`,
+              advice: '请延长保留时间，必要时重新发送这些消息。如果接受丢失，请运行 ottla group reset-offsets。',
+            },
     'group-ahead': ({ group }) => ({
       message: `消费组“${group}”提交的 offset 超出了分区末尾，可能会跳过消息。`,
       advice: '请停止它的消费者，然后运行 ottla group reset-offsets。',

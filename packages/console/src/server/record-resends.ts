@@ -6,10 +6,11 @@
  */
 import { originalOf, withOwnMemory } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
-import { copyIdOf, RejectedRecordError, Replay, replayIdOf } from '@ottla/insight/changes'
+import { copyIdOf, RejectedRecordError, Replay, replayIdOf } from '@ottla/client/resend'
+import { LetterRoutes, OtherReadersError } from '@ottla/insight/changes'
 import { cursorOf, MASK_TEXT, type Match, matchesOf, type ReadRecord } from '@ottla/insight/records'
 import { HttpError, httpErrorOf } from '@ottla/service'
-import type { RecordPlace, ResendStep } from '../api.ts'
+import type { RecordPlace, Resend, ResendStep } from '../api.ts'
 import { auditResend } from './api/record-audit.ts'
 import { type ApiCall, type ApiContext, objectOf, textIn } from './api/route.ts'
 import { partitionsOf, recordQueryOf, wholeRanges } from './record-query.ts'
@@ -26,7 +27,7 @@ function routeOf(record: ReadRecord, to: string | undefined) {
   const original = originalOf(record)
   if (original !== null && (to ?? original.topic) === original.topic) {
     const id = original.group === null ? copyIdOf(record.topic, original.topic) : replayIdOf(original.group)
-    return { id, topic: original.topic, record: original.record, isReturn: true, group: original.group }
+    return { id, topic: original.topic, record: original.record, original }
   }
   if (to === undefined) return null
   const { partition, key, value, headers } = record
@@ -34,8 +35,7 @@ function routeOf(record: ReadRecord, to: string | undefined) {
     id: copyIdOf(record.topic, to),
     topic: to,
     record: { partition, key, value, headers },
-    isReturn: false,
-    group: null,
+    original: null,
   }
 }
 
@@ -46,7 +46,9 @@ export async function resendStep(
   const { client, clock, reader, signal, dryRun } = context
   const body = objectOf(call.body)
   const [to, cursor] = ['to', 'cursor'].map((name) => (body[name] === undefined ? undefined : textIn(body, name)))
-  const { again = false } = body
+  const { again = false, reach } = body
+  if (reach !== undefined && reach !== 'group' && reach !== 'all')
+    throw new HttpError(400, '"reach" must be "group" or "all"')
   if (typeof again !== 'boolean') throw new HttpError(400, '"again" must be true or false')
   const query = await recordQueryOf(call, context)
   const { topic, partitionCount } = query
@@ -54,7 +56,7 @@ export async function resendStep(
   const ranges = await wholeRanges(query, cursor)
   const partitions = ranges.map(({ partition }) => partition)
   return await context.resends.inTurn(topic, async () => {
-    await using step = new Step({ ...context, topic, partitions, to, again, keepsPartition })
+    await using step = new Step({ ...context, topic, partitions, to, again, reach, keepsPartition })
     const endMs = clock.monotonicMs() + STEP_MS_MAX
     let left: typeof ranges = []
     const send = async (): Promise<void> => {
@@ -80,27 +82,30 @@ export async function resendStep(
   })
 }
 
-interface StepOptions extends Pick<ApiContext, 'client' | 'reader' | 'signal'> {
+interface StepOptions extends Pick<ApiContext, 'client' | 'memory' | 'reader' | 'signal'> {
   readonly topic: string
   readonly partitions: readonly number[]
   readonly to: string | undefined
   readonly again: boolean
+  readonly reach: Resend['reach']
   readonly keepsPartition: boolean
   readonly dryRun: boolean
 }
 
 class Step implements AsyncDisposable {
-  readonly counts = { sent: 0, alreadySent: 0, withoutOrigin: 0, leftOut: 0 }
+  readonly counts = { sent: 0, alreadySent: 0, withoutOrigin: 0, withoutTarget: 0, leftOut: 0 }
   /** The number of records for each topic. */
   readonly targets = new Map<string, number>()
   readonly groups = new Set<string>()
   /** The names in dead letters' headers that the masks hide. */
   readonly #hidden = new Set<string>()
   readonly #replays = new Map<string, Replay>()
+  readonly #routes: LetterRoutes
   readonly #options: StepOptions
 
   constructor(options: StepOptions) {
     this.#options = options
+    this.#routes = new LetterRoutes(options, options)
   }
 
   async take({ record: found, ...source }: Match): Promise<void> {
@@ -109,20 +114,26 @@ class Step implements AsyncDisposable {
     // A queued record must not hold on to its whole fetch.
     const route = routeOf(withOwnMemory(found), to)
     if (route === null) return void this.counts.withoutOrigin++
-    const isHome = route.isReturn || route.topic === topic
+    const { original } = route
+    const isHome = original !== null || route.topic === topic
     if (found.transaction !== undefined || (!isHome && (await this.#isMasked(found)))) return void this.counts.leftOut++
-    if (route.isReturn) await this.#noteHidden(found)
+    if (original !== null) await this.#noteHidden(found)
     const replay = this.#replays.get(route.id) ?? (await Replay.open(client, { ...this.#options, id: route.id }))
     this.#replays.set(route.id, replay)
     if (replay.has(found)) {
       this.counts.alreadySent++
       if (!again) return
     }
-    this.counts.sent++
-    if (route.group !== null) this.groups.add(route.group)
-    this.targets.set(route.topic, (this.targets.get(route.topic) ?? 0) + 1)
+    if (original !== null && !(await this.#routes.hasTarget(original))) return void this.counts.withoutTarget++
     const { partition: _, ...byKey } = route.record
-    await replay.send(source, { topic: route.topic, record: route.isReturn || keepsPartition ? route.record : byKey })
+    const copy =
+      original === null
+        ? { topic: route.topic, record: keepsPartition ? route.record : byKey }
+        : await this.#routes.copyOf(original, { replay })
+    this.counts.sent++
+    if (original?.group != null) this.groups.add(original.group)
+    this.targets.set(route.topic, (this.targets.get(route.topic) ?? 0) + 1)
+    await replay.send(source, copy)
   }
 
   async commit(): Promise<void> {
@@ -162,25 +173,43 @@ class Step implements AsyncDisposable {
 
 /** Sends `record` in place of `source`, which no later resend to that topic then sends. */
 export async function resendEdited(
-  { client, signal, resends }: ApiContext,
+  { client, memory, signal, resends }: ApiContext,
   { source, ...copy }: { readonly source: ReadRecord; readonly topic: string; readonly record: ProducerRecord },
 ): Promise<RecordPlace> {
   const { topic, partition, offset } = source
-  const { id } = routeOf(source, copy.topic)!
+  const { id, original } = routeOf(source, copy.topic)!
   return await resends.inTurn(topic, async () => {
     await using replay = await Replay.open(client, { id, topic, partitions: [partition], dryRun: false, signal })
     if (replay.has(source))
       throw new HttpError(409, 'This record was already resent, or skipped', { code: 'ALREADY_RESENT' })
-    const sent = await replay.send({ partition, start: offset, end: offset + 1 }, copy).catch((error: Error) => {
+    const routes = new LetterRoutes({ client, memory }, { dryRun: false, signal })
+    const routed =
+      original === null ? copy : await routes.copyOf(original, { replay, record: copy.record }).catch(refusedRepair)
+    const sent = await replay.send({ partition, start: offset, end: offset + 1 }, routed).catch((error: Error) => {
       throw error instanceof RejectedRecordError ? error.cause : error
     })
-    return { partition: sent!.partition, offset: sent!.offset }
+    return {
+      partition: sent!.partition,
+      offset: sent!.offset,
+      ...(routed.topic !== copy.topic && { topic: routed.topic }),
+    }
   })
+}
+
+/** Rethrows the error, with a status of its own if a repair would reach other readers. */
+export function refusedRepair(cause: Error): never {
+  throw cause instanceof OtherReadersError ? new HttpError(409, cause.message, { code: 'OTHER_READERS', cause }) : cause
 }
 
 function failure(error: Error, step: Step): never {
   const isRejected = error instanceof RejectedRecordError
   const isMasked = step.reveals(error.message)
+  if (error instanceof OtherReadersError)
+    refusedRepair(
+      isMasked
+        ? new OtherReadersError('A dead letter cannot return to its masked origin, which has other readers')
+        : error,
+    )
   if (!isRejected && !isMasked) throw error
   const { status, code } = httpErrorOf(isRejected ? error.cause : error)
   const reason = isMasked ? `A dead letter cannot return to its masked origin: ${code ?? status}` : error.message

@@ -15,6 +15,7 @@ export {
   uncheckedText,
 } from './growth.ts'
 export { type PlannedGrowth, planGrowth } from './growth-plan.ts'
+export { LetterRoutes } from './letter-routes.ts'
 export {
   executeOffsetReset,
   type OffsetReset,
@@ -22,7 +23,6 @@ export {
   planOffsetReset,
   type ResetTarget,
 } from './offset-reset.ts'
+export { checkJobRetry, OtherReadersError } from './other-readers.ts'
 export { executeRecordDeletion, type PlannedDeletion, planRecordDeletion } from './record-deletion.ts'
-export { copyIdOf, RejectedRecordError, Replay, replayIdOf } from './replay.ts'
-export type { Progress } from './replay-progress.ts'
 export { retryChange } from './retry-change.ts'

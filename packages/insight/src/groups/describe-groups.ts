@@ -18,6 +18,7 @@ import {
 } from './group-problems.ts'
 import { type Obstacles, obstaclesOf } from './obstacles.ts'
 import { describeApplication } from './streams-application.ts'
+import { isApplication } from './topic-readers.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'
 import { groupVerdict, worstOf } from './verdict.ts'
 
@@ -39,13 +40,13 @@ async function listed({ client, memory }: GroupAccess): Promise<GroupSummary[]> 
   return groups.map((group) => found.get(group.name) ?? group)
 }
 
-/** Lists all groups that the caller is authorized to describe, with name and state only. */
+/** Lists all groups that the caller is authorized to describe, with name and state only, except those of replays. */
 export async function withoutStats(
   client: Client,
   options: { signal?: AbortSignal; states?: readonly string[] } = {},
 ): Promise<GroupSummary[]> {
   const groups = await listGroups(client, { timeoutMs: RESPONSE_MS_MAX, ...options })
-  return groups.map(({ groupId: name, state, type }) => {
+  return groups.filter(isApplication).map(({ groupId: name, state, type }) => {
     const protocol = PROTOCOLS.find((known) => known === type) ?? 'other'
     return { name, state, protocol, members: null, lag: null, lagSeconds: null, verdict: null }
   })

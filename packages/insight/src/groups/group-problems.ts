@@ -4,19 +4,13 @@
  */
 import { listed } from '@ottla/base'
 import type { GroupDescription } from '@ottla/client/admin'
+import { isProgressGroup } from '@ottla/client/resend'
 import type { BlockingTransaction, GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
+import { droppedProblem } from './dropped-records.ts'
 import type { PartitionLag } from './group-lag.ts'
 
 export const LATE_SECONDS = 300
 export const VERY_LATE_SECONDS = 900
-
-/**
- * These groups only record which dead jobs were retried, and which records were resent (changes/replay.ts). The others
- * wait for an operator by design.
- */
-export function isExpectedToLag(group: string): boolean {
-  return /\.retry-dead$|\.replay-dead-letters(\.\d+)?$|\.resent-to\./.test(group)
-}
 
 /**
  * Returns the topics for which a running group has offsets, although no member is assigned one of their partitions, or
@@ -95,7 +89,7 @@ export function withBacklog(
  */
 export function isStuck({ group, verdict, waitingMs }: Pick<PartitionLag, 'group' | 'verdict' | 'waitingMs'>): boolean {
   const standsStill = verdict === 'stuck' || verdict === 'stopped' || verdict === 'not-reached'
-  return standsStill && (waitingMs ?? 0) > LATE_SECONDS * 1000 && !isExpectedToLag(group)
+  return standsStill && (waitingMs ?? 0) > LATE_SECONDS * 1000 && !isProgressGroup(group)
 }
 
 /**
@@ -170,9 +164,10 @@ function blockedValues({ topic, transactionalId, producerId }: BlockingTransacti
   return { topic, transaction: transactionalId ?? String(producerId) }
 }
 
-function* offsetProblems({ name, expired = [], unsubscribed = [] }: GroupSummary): Generator<GroupProblem> {
-  if (isExpectedToLag(name)) return
+function* offsetProblems({ name, expired = [], unsubscribed = [], dropped }: GroupSummary): Generator<GroupProblem> {
+  if (isProgressGroup(name)) return
   const shared = warningOf(name)
+  if (dropped !== undefined) yield { ...shared, ...droppedProblem(name, dropped) }
   if (expired.length > 0) {
     const { topic } = expired[0]!
     const count = expired.reduce((sum, { offsets }) => sum + offsets, 0)
@@ -204,7 +199,7 @@ function problemOf(
 ): GroupProblem | null {
   const seconds = lagSeconds ?? 0
   // The oldest record of a share group may be a job that is not due yet, so its age alone means nothing.
-  const isLate = seconds > LATE_SECONDS && protocol !== 'share' && !isExpectedToLag(name)
+  const isLate = seconds > LATE_SECONDS && protocol !== 'share' && !isProgressGroup(name)
   const minutes = Math.floor(seconds / 60)
   const problem = (code: GroupProblemCode, message: string, advice: string): GroupProblem => ({
     kind: code,

@@ -1,15 +1,16 @@
-/** Finds what keeps a group from reading, beyond what its lag shows. A group that keeps up causes no request. */
+/** Finds what keeps a group from reading, beyond what its lag shows. A consumer group that keeps up causes no request. */
 import { Coordinator } from '@ottla/client'
 import type { GroupDescription } from '@ottla/client/admin'
 import { DescribeEvents } from '@ottla/protocol/apis/10071-describe-events.ts'
 import { eventOf } from '../clients/recent-event.ts'
 import type { GroupSummary } from '../views.ts'
 import { BLOCKING_MS_MIN, blockingTransactions } from './blocking-transactions.ts'
+import { droppedRecordsOf } from './dropped-records.ts'
 import { GROUP_MS_MAX, type GroupAccess, type PartitionLag } from './group-lag.ts'
 import { unreadTopics } from './unassigned-topics.ts'
 import { uncommittedPartitions } from './uncommitted-partitions.ts'
 
-export type Obstacles = Pick<GroupSummary, 'unassigned' | 'blockedBy' | 'removalLoop'>
+export type Obstacles = Pick<GroupSummary, 'unassigned' | 'blockedBy' | 'removalLoop' | 'dropped'>
 
 /** A loop has ended if it has had no removal for this long, and for twice its period. */
 const LOOP_QUIET_MS = 600_000
@@ -31,7 +32,9 @@ export async function obstaclesOf(
     group.type === 'share' ? [] : blockingTransactions(access, own).catch(() => []),
     mayLoop ? removalLoopOf(access, group, rows).catch(() => null) : null,
   ])
+  const dropped = group.type === 'share' ? await droppedRecordsOf(access, group.groupId) : null
   return {
+    ...(dropped && { dropped }),
     ...(unread !== null && unread.unassigned.length > 0 && { unassigned: unread.unassigned }),
     ...(blocking[0] && { blockedBy: blocking[0] }),
     ...(removalLoop && { removalLoop }),

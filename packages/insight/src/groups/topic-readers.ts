@@ -14,6 +14,7 @@ import {
   listShareOffsets,
 } from '@ottla/client/admin'
 import { awaits, fetchAllOnce, fetchStateOnce } from '@ottla/client/consumer'
+import { isProgressGroup } from '@ottla/client/resend'
 import { onGroup } from '../access/known-permissions.ts'
 import type { UncheckedGroup } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess } from './group-lag.ts'
@@ -32,6 +33,11 @@ export interface TopicReader {
   readonly isRunning: boolean
 }
 
+/** False for a group that only stores the progress of a replay, and has never had a member. */
+export function isApplication({ groupId, protocolType }: GroupListing): boolean {
+  return protocolType !== '' || !isProgressGroup(groupId)
+}
+
 /** Each listed group that may read the topic is in one of the lists. Rejects if the groups cannot be listed. */
 export async function readersOf(
   { client, memory }: GroupAccess,
@@ -39,7 +45,7 @@ export async function readersOf(
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<{ readonly readers: TopicReader[]; readonly unchecked: UncheckedGroup[] }> {
   const all = await listGroups(client, { ...BOUND, ...options })
-  const listed = all.filter(({ protocolType }) => READING_PROTOCOLS.includes(protocolType))
+  const listed = all.filter((one) => READING_PROTOCOLS.includes(one.protocolType) && isApplication(one))
   const allowed = new Set(await memory.permissions.filter(client, listed, (one) => onGroup('describe', one.groupId)))
   const found = await inParallel(listed, async (listing) => {
     options.signal?.throwIfAborted()

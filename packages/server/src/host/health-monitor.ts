@@ -203,7 +203,9 @@ function outcomeOf(found: JudgedGroup | undefined, last: JudgedGroup | null): Ou
   return { last: hasFailed ? last : found, hasFailed }
 }
 
-/** A group with only expired or leftover offsets may have a good verdict, which a failed judgement must withdraw. */
+/** A group with only lost records or leftover offsets may have a good verdict, which a failed judgement must withdraw. */
 function hasLagProblem(group: JudgedGroup | null): boolean {
-  return group?.problems.some(({ kind }) => kind !== 'group-records-expired' && kind !== 'group-unsubscribed') === true
+  return (
+    group?.problems.some(({ kind }) => !kind.startsWith('group-records-') && kind !== 'group-unsubscribed') === true
+  )
 }

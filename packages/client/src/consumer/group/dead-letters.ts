@@ -14,6 +14,8 @@ import type { ConsumerRecord } from '../fetched-batch.ts'
  * and `-consumer-group`, and `kafka_dlt-exception-fqcn`, `-cause-fqcn`, `-message` and `-stacktrace`. Partition, offset
  * and timestamp are big-endian integers of 4, 8 and 8 bytes. An error text of more than 8,192 characters is truncated
  * in the middle.
+ *
+ * With this option, the consumer also reads the dead letters that are replayed for its group, within a few seconds.
  */
 export interface DeadLetterOptions {
   /** Sends the dead letters; usually a `Producer`. Offsets are committed after its `send` has resolved. */
@@ -31,6 +33,8 @@ export interface Failure {
 
 const PREFIX = 'kafka_dlt-'
 const EXCEPTION = `${PREFIX}exception-`
+/** Names the group again, and says that its consumers read replay topics (replay-topics.ts). */
+const READS_REPLAYS = `${PREFIX}ottla-replays`
 /**
  * The maximum length of each error header, in characters. It keeps the dead letter within size limits if an error
  * includes the record.
@@ -52,9 +56,10 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
     'consumer-group': group,
   }
   const headers = [
-    ...record.headers.filter((header) => !header.key.startsWith(EXCEPTION)),
+    ...record.headers.filter((header) => !header.key.startsWith(EXCEPTION) && header.key !== READS_REPLAYS),
     ...Object.entries(origin).map(([name, text]) => ({ key: `${PREFIX}original-${name}`, value: text })),
     ...Object.entries(described(error)).map(([name, text]) => ({ key: `${EXCEPTION}${name}`, value: errorText(text) })),
+    { key: READS_REPLAYS, value: group },
   ]
   return { key, value, headers }
 }
@@ -63,21 +68,33 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
 export interface OriginalRecord {
   /** Null if the dead letter names none, as those of older versions of Spring. */
   readonly group: string | null
+  /** Whether Ottla's consumer of that group has written the dead letter, in a release that reads replay topics. */
+  readonly readsReplays: boolean
   readonly topic: string
+  /** Each is −1 if the dead letter lacks it. */
+  readonly offset: number
+  readonly timestampMs: number
   readonly record: Pick<ConsumerRecord, 'partition' | 'key' | 'value' | 'headers'>
 }
 
 /** Removes the headers that the latest `deadLetterOf` has added. Returns null if the record lacks a valid origin. */
 export function originalOf({ key, value, headers }: ConsumerRecord): OriginalRecord | null {
   const latest = new Map(headers.filter((one) => one.key.startsWith(PREFIX)).map((one) => [one.key, one]))
-  const [group, topic, partition] = ['consumer-group', 'topic', 'partition'].map(
-    (name) => latest.get(`${PREFIX}original-${name}`)?.value,
-  )
+  const [group, topic, partition, offset, timestamp] = [
+    'consumer-group',
+    'topic',
+    'partition',
+    'offset',
+    'timestamp',
+  ].map((name) => latest.get(`${PREFIX}original-${name}`)?.value)
   if (topic == null || partition?.length !== 4) return null
   const own = headers.filter((one) => latest.get(one.key) !== one)
   return {
     group: group?.toString() ?? null,
+    readsReplays: group != null && `${latest.get(READS_REPLAYS)?.value}` === `${group}`,
     topic: String(topic),
+    offset: numberIn(offset),
+    timestampMs: numberIn(timestamp),
     record: { partition: partition.readInt32BE(), key, value, headers: own },
   }
 }
@@ -105,6 +122,10 @@ export function messageOf(thrown: unknown): string {
   if (typeof thrown !== 'object' || thrown === null) return String(thrown)
   const { message } = thrown as { readonly message?: unknown }
   return typeof message === 'string' ? message : inspect(thrown, { breakLength: Number.POSITIVE_INFINITY })
+}
+
+function numberIn(bytes: Buffer | null | undefined): number {
+  return bytes?.length === 8 ? Number(bytes.readBigInt64BE()) : -1
 }
 
 function int32(value: number): Buffer {

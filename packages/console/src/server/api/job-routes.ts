@@ -4,11 +4,13 @@ import { withTimeout } from '@ottla/base/time'
 import { ProducerFencedError } from '@ottla/client/errors'
 import { controlTopicOf, countJobs, groupSettings, moveDeadJobs, readPaused, setPaused } from '@ottla/client/queue'
 import { onTopic } from '@ottla/insight/access'
+import { checkJobRetry } from '@ottla/insight/changes'
 import type { Access } from '@ottla/insight/cluster'
 import { GROUP_MS_MAX } from '@ottla/insight/groups'
 import { HttpError } from '@ottla/service'
 import type { GroupSummary } from '../../api.ts'
 import { failureOf } from '../change-results.ts'
+import { refusedRepair } from '../record-resends.ts'
 import { flagOf, objectOf, type Route, wholeOf } from './route.ts'
 
 export const JOB_ROUTES: readonly Route[] = [
@@ -38,12 +40,14 @@ export const JOB_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/groups/{name}/jobs/retry',
-    summary: 'Retry the dead jobs of a queue. Each job is retried only once. Returns 409 if another retry takes over',
+    summary:
+      'Retry the dead jobs of a queue. Each job is retried only once. Returns 409 if another retry takes over, or another group would get the jobs',
     query: { partition: 'With offset: the position of the only dead letter to retry', offset: 'Its offset' },
     gives: 'RetriedJobs',
-    handle: async ({ part, query }, { client, signal }) => {
+    handle: async ({ part, query }, { client, memory, signal }) => {
       const whole = (name: string): number => wholeOf(query.get(name) ?? '', `The ${name}`)
       const only = query.size === 0 ? undefined : { partition: whole('partition'), offset: whole('offset') }
+      await checkJobRetry({ client, memory }, part('name'), signal).catch(refusedRepair)
       const { error, ...moved } = await moveDeadJobs(client, part('name'), { only, signal }).catch((error: Error) => {
         throw explained(error)
       })

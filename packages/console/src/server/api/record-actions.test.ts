@@ -6,7 +6,8 @@ import type { AddressInfo } from 'node:net'
 import { after, before, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
-import { createTopics, listGroupOffsets } from '@ottla/client/admin'
+import { alterGroupOffsets, createTopics, listGroupOffsets } from '@ottla/client/admin'
+import { replayTopicOf } from '@ottla/client/consumer'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { readTopic, readValues } from '@ottla/client/testing/whole-topic.ts'
 import type { DownloadProgress, RecordLine, RecordRow, Resend, ResendStep } from '../../api.ts'
@@ -310,16 +311,48 @@ test('dead letters return to their partitions without the added headers, and a c
   const arrived = (await readTopic(client, 'home')).map(
     ({ partition, value, headers }) => `${partition} ${value} ${headers.length}`,
   )
-  assert.deepEqual(arrived, ['1 b 0', '1 a 1', '1 c 1', '1 d 1'])
+  assert.deepEqual(arrived, ['1 b 1', '1 a 2', '1 c 2', '1 d 2'])
   assert.equal((await step('dead', 'key=k', { to: 'home' })).sent, 0)
   await fill('archive')
   await step('dead', 'value=broken', { to: 'archive' })
   assert.equal((await readTopic(client, 'archive'))[0]!.headers.length, 4)
 })
 
+test('a dead letter whose topic is gone blocks no other, and is sent once that topic exists', async () => {
+  await fill('present')
+  await fill('orphans', [letter('a', { topic: 'gone' }), letter('b', { topic: 'present' })])
+  for (const ask of [plan, step])
+    assert.partialDeepStrictEqual(await ask('orphans', '', {}), { sent: 1, withoutTarget: 1 })
+  await fill('gone')
+  assert.partialDeepStrictEqual(await step('orphans', '', {}), { sent: 1, alreadySent: 1, withoutTarget: 0 })
+})
+
 test('a resend names the dead letter at which it stops', async () => {
-  await fill('orphans', [letter('a', { topic: 'gone' })])
-  await assert.rejects(plan('orphans', '', {}), /404.*gone-1.* does not exist.*partition 0, offset 0/)
+  await createTopics(client, [{ name: 'keyed', partitions: 2, configs: { 'cleanup.policy': 'compact' } }])
+  await fill('keyless', [{ ...letter('a', { topic: 'keyed' }), key: null }])
+  await assert.rejects(step('keyless', '', {}), /partition 0, offset 0/)
+})
+
+test('neither a resend nor a correction reaches another group, unless it is asked to', async () => {
+  await fill('shared')
+  await alterGroupOffsets(client, 'healthy', { offsets: [{ topic: 'shared', partition: 1, offset: 0 }] })
+  const own = letter('own', { topic: 'shared' })
+  const marked = { ...own, headers: [...(own.headers as []), { key: 'kafka_dlt-ottla-replays', value: 'g' }] }
+  await fill('shared-dlt', [marked, marked, letter('foreign', { topic: 'shared' })])
+  const correct = (offset: number) => {
+    const body = { key: null, value: { text: 'fixed' }, replaces: { topic: 'shared-dlt', partition: 0, offset } }
+    return console.get('/topics/shared/records', { body })
+  }
+  const topic = replayTopicOf('g', 'shared')
+  assert.deepEqual(await correct(0), { topic, partition: 1, offset: 0 })
+  const refusal = /409.*also read by the stopped group healthy/
+  await assert.rejects(correct(2), refusal)
+  await assert.rejects(plan('shared-dlt', '', {}), refusal)
+  await step('shared-dlt', 'value=own', {})
+  assert.deepEqual([await valuesOf(topic), await valuesOf('shared')], [['fixed', 'own'], []])
+  await step('shared-dlt', '', { reach: 'all' })
+  assert.deepEqual(await valuesOf('shared'), ['foreign'])
+  await assert.rejects(step('shared-dlt', '', { reach: 'some' as never }), /400/)
 })
 
 test('neither the plan of a resend nor its error names an origin whose headers are masked', async () => {
@@ -329,11 +362,12 @@ test('neither the plan of a resend nor its error names an origin whose headers a
   await using hiding = new TestConsole(bootstrap, { settings })
   const { targets, groups } = await step('secret-dlt', '', {}, hiding)
   assert.deepEqual([targets, groups, await valuesOf('secret')], [[{ topic: '•••', records: 1 }], [], ['a']])
-  const other = await step('secret-dlt', '', { again: true }, masking)
+  const other = await step('secret-dlt', '', { again: true, reach: 'all' }, masking)
   assert.deepEqual([other.targets, other.groups], [[{ topic: 'secret', records: 1 }], ['g']])
-  await fill('secret-orphans', [letter('a', { topic: 'merger' })])
+  await createTopics(client, [{ name: 'merger', partitions: 2, configs: { 'cleanup.policy': 'compact' } }])
+  await fill('secret-orphans', [{ ...letter('a', { topic: 'merger' }), key: null }])
   await assert.rejects(step('secret-orphans', '', {}, hiding), ({ message }: Error) => {
-    assert.match(message, /404.*masked origin: UNKNOWN_TOPIC_OR_PARTITION.*partition 0, offset 0/)
+    assert.match(message, /masked origin: INVALID_RECORD.*partition 0, offset 0/)
     return !message.includes('merger')
   })
 })

@@ -1,18 +1,24 @@
 /**
- * Sends records of a topic again, each once, for `ottla group replay-dead-letters` and the console. One transaction
- * sends records and commits that they were sent, so a replay that is interrupted or repeated continues with the others.
- * README.md has the invariant.
+ * Sends records of a topic again, each once, for the replay of dead letters, the retry of dead jobs, and the console. One
+ * transaction sends records and commits that they were sent, so a replay that is interrupted or repeated continues with
+ * the others. README.md has the invariant.
  *
  * Most groups also read aborted transactions. So an interruption lets the running transaction commit, and a record that
  * its topic may reject gets a transaction of its own, and repeats no others.
  */
 import { errorMessageOf } from '@ottla/base'
-import type { Client } from '@ottla/client'
-import { describeConfigs, describeTopics, listOffsets } from '@ottla/client/admin'
-import type { ConsumerRecord } from '@ottla/client/consumer'
-import { Producer, type ProducerRecord, type RecordMetadata, sizeOf } from '@ottla/client/producer'
 import { ProtocolError } from '@ottla/protocol'
-import { committedOffsets } from '../offsets/unused-coordinators.ts'
+import { describeConfigs } from '../admin/configs.ts'
+import { listGroupOffsets } from '../admin/group-offsets.ts'
+import { describeTopics } from '../admin/topics.ts'
+import { committedOffsets } from '../admin/unused-coordinators.ts'
+import type { Client } from '../client.ts'
+import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
+import type { NewOffset } from '../consumer/group/offset-requests.ts'
+import { listOffsets } from '../offsets.ts'
+import type { RecordMetadata } from '../producer/delivery-reports.ts'
+import { Producer } from '../producer/producer.ts'
+import { type ProducerRecord, sizeOf } from '../producer/producer-record.ts'
 import { isSent, type Progress, pageCountOf, pagesOf, progressOf, type Span, withSent } from './replay-progress.ts'
 
 export interface ReplayOptions {
@@ -23,12 +29,19 @@ export interface ReplayOptions {
   readonly partitions: readonly number[]
   readonly dryRun: boolean
   readonly signal: AbortSignal
+  /** Set if the targets' readers skip aborted transactions. No record then needs a transaction of its own. */
+  readonly mayAbort?: boolean
+  /**
+   * Returns the metadata of the progress, for a caller that sends all records in order, and so needs only the offset.
+   * It gets the positions of the transaction's copies in the source topic.
+   */
+  readonly noteOf?: (offset: number, own: readonly RecordMetadata[]) => string
 }
 
 /** Offsets of the source that contain at most one record of this replay, which is the last. */
 type Source = Span & { readonly partition: number }
 
-interface Copy {
+export interface Copy {
   readonly topic: string
   readonly record: ProducerRecord
 }
@@ -53,6 +66,11 @@ export function replayIdOf(group: string): string {
 /** The id of the replay of other records. */
 export function copyIdOf(source: string, target: string): string {
   return `${source}.resent-to.${target}`
+}
+
+/** Whether the group only stores the progress of a replay, and so has no consumers, and no lag that matters. */
+export function isProgressGroup(group: string): boolean {
+  return /\.retry-dead$|\.replay-dead-letters(\.\d+)?$|\.resent-to\./.test(group)
 }
 
 /** A record was not sent, although all before it were. Its `cause` says why. */
@@ -87,7 +105,7 @@ export class Replay implements AsyncDisposable {
     this.#client = client
     this.#options = options
     const settings = { transactionalId: options.id, autoCreateTopics: false, recordBytesMax: RECORD_BYTES_MAX }
-    this.#producer = options.dryRun ? null : new Producer(client, { ...settings, compression: 'gzip' })
+    this.#producer = options.dryRun ? null : new Producer(client, { ...settings, isRelay: true, compression: 'gzip' })
   }
 
   static async open(client: Client, options: ReplayOptions): Promise<Replay> {
@@ -119,7 +137,8 @@ export class Replay implements AsyncDisposable {
     // A compacted topic rejects a record without a key.
     const kind = `${topic} ${record.key == null}`
     const accepted = this.#acceptedBytes.get(kind) ?? 0
-    const isAlone = size > accepted || (record.partition ?? 0) >= this.#partitionCounts.get(topic)!
+    const mayFail = size > accepted || (record.partition ?? 0) >= this.#partitionCounts.get(topic)!
+    const isAlone = mayFail && this.#options.mayAbort !== true
     if (isAlone || this.#copies.length >= RECORDS_MAX || this.#bytes >= BYTES_MAX) await this.commit()
     this.#copies.push(copy)
     this.#bytes += size
@@ -153,25 +172,33 @@ export class Replay implements AsyncDisposable {
     this.#sources = []
     this.#bytes = 0
     const sent = await this.#producer?.transaction(async (transaction) => {
-      const sendProgress = async (): Promise<void> => {
-        for (const [page, offsets] of this.#commitsOf(changed))
+      const sendProgress = async (own: readonly RecordMetadata[] = []): Promise<void> => {
+        for (const [page, offsets] of this.#commitsOf(changed, own))
           await transaction.sendOffsets({ group: this.#groupOf(page), offsets })
       }
       // The offsets come first, so that a missing permission for the group leaves no aborted records.
       await sendProgress()
       const sends = copies.map(({ topic, record }) => transaction.send(topic, record))
       const { id, topic } = this.#options
-      if (id !== copyIdOf(topic, topic)) return sends
+      const own = (await Promise.all(sends)).filter(
+        ({ partition }, index) => copies[index]!.topic === topic && this.#beginnings.has(partition),
+      )
       // Copies in the source topic count as sent too. Otherwise a replay that continues would copy them again.
-      const own = (await Promise.all(sends))
-        .filter(({ partition }) => this.#beginnings.has(partition))
-        .map(({ partition, offset }) => ({ partition, start: offset, end: offset + 1 }))
-      changed = this.#progressWith([...sources, ...own])
-      await sendProgress()
+      const spans = own.map(({ partition, offset }) => ({ partition, start: offset, end: offset + 1 }))
+      if (id === copyIdOf(topic, topic)) changed = this.#progressWith([...sources, ...spans])
+      if (own.length > 0) await sendProgress(own)
       return sends
     })
     for (const { partition, progress } of changed) this.progress.set(partition, progress)
     return await sent?.[0]
+  }
+
+  /** Commits offsets of another group, also while it has members. No other replay with this id runs meanwhile. */
+  async commitOffsets(group: string, choose: () => Promise<readonly NewOffset[]>): Promise<void> {
+    await this.#producer?.transaction(async (transaction) => {
+      const offsets = await choose()
+      if (offsets.length > 0) await transaction.sendOffsets({ group, offsets })
+    })
   }
 
   /**
@@ -194,9 +221,12 @@ export class Replay implements AsyncDisposable {
   }
 
   async #readProgress(): Promise<void> {
-    const { id, topic, partitions, signal } = this.#options
+    const { id, topic, partitions, dryRun, signal } = this.#options
     const readPage = async (page: number) => {
-      const commits = await committedOffsets(this.#client, this.#groupOf(page), signal)
+      const group = this.#groupOf(page)
+      const commits = dryRun
+        ? await committedOffsets(this.#client, group, signal)
+        : await listGroupOffsets(this.#client, group, { signal })
       return new Map(commits.filter((one) => one.topic === topic).map((one) => [one.partition, one]))
     }
     const pages = [await readPage(0)]
@@ -226,10 +256,19 @@ export class Replay implements AsyncDisposable {
   }
 
   /** Returns the offsets to commit, by page. */
-  #commitsOf(changed: readonly { readonly partition: number; readonly progress: Progress }[]) {
-    const { topic } = this.#options
+  #commitsOf(
+    changed: readonly { readonly partition: number; readonly progress: Progress }[],
+    own: readonly RecordMetadata[],
+  ) {
+    const { topic, noteOf } = this.#options
     const commits = changed.flatMap(({ partition, progress }) =>
-      pagesOf(progress).map((metadata, page) => ({ page, topic, partition, offset: progress.offset, metadata })),
+      (noteOf === undefined ? pagesOf(progress) : [noteOf(progress.offset, own)]).map((metadata, page) => ({
+        page,
+        topic,
+        partition,
+        offset: progress.offset,
+        metadata,
+      })),
     )
     return Array.from(
       Map.groupBy(commits, ({ page }) => page),

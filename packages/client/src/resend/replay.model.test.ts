@@ -3,12 +3,11 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { IS_NIGHTLY } from '@ottla/base/testing/seeds.ts'
 import { eachWalk } from '@ottla/base/testing/walk.ts'
-import { createTopics, deleteGroups, deleteRecords } from '@ottla/client/admin'
-import { onTwoBrokers, type TwoBrokers } from '@ottla/client/testing/two-brokers.ts'
-import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
-import { isExpectedToLag } from '../groups/group-problems.ts'
-import { copyIdOf, RejectedRecordError, Replay, replayIdOf } from './replay.ts'
+import { createTopics, deleteGroups, deleteRecords } from '../admin/index.ts'
+import { onTwoBrokers, type TwoBrokers } from '../testing/two-brokers.ts'
+import { readValues } from '../testing/whole-topic.ts'
+import { copyIdOf, isProgressGroup, RejectedRecordError, Replay, replayIdOf } from './replay.ts'
 import { pagesOf } from './replay-progress.ts'
 
 const SIGNAL = new AbortController().signal
@@ -130,7 +129,7 @@ test(
       replay.progressIn(1).later,
       positions.map(({ offset }) => ({ start: offset, end: offset + 1 })),
     )
-    assert.deepEqual([options.id, `${options.id}.1`, copyIdOf('a', 'b'), 'g'].map(isExpectedToLag), [
+    assert.deepEqual([options.id, `${options.id}.1`, copyIdOf('a', 'b'), 'g'].map(isProgressGroup), [
       true,
       true,
       true,

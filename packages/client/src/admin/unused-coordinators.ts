@@ -3,8 +3,10 @@
  * internal topic, with the replicas and settings of that moment, so whatever only looks first asks whether there is
  * anything to find.
  */
-import type { Client } from '@ottla/client'
-import { describeTopics, listGroupOffsets, listGroups } from '@ottla/client/admin'
+import type { Client } from '../client.ts'
+import { listGroupOffsets } from './group-offsets.ts'
+import { listGroups } from './groups.ts'
+import { describeTopics } from './topics.ts'
 
 const OFFSETS_TOPIC = '__consumer_offsets'
 
