@@ -17,7 +17,7 @@ test(
     await ottla('group alter plain --set share.auto.offset.reset=earliest')
     for (const group of ['limited', 'plain']) {
       await using consumer = ShareConsumer.join(client, { group, topics: ['a'] })
-      void consumer.forEach((record) => record.release())
+      void consumer.forEach((record) => void record.release())
       await time.sleep(10_000)
     }
     const problems = async (): Promise<string[]> => {

@@ -49,7 +49,7 @@ async function shop(cluster: TwoBrokers) {
   const retries = { deadLetters: { producer, topic: 'dead' } }
   const start = async (options: Partial<GroupConsumerOptions> = {}) => {
     const consumer = await GroupConsumer.join(client, { ...JOINING, ...options } as GroupConsumerOptions)
-    void consumer.forEach((record) => handle([record]), retries)
+    void consumer.forEach((record) => void handle([record]), retries)
     return consumer
   }
   const watch = async (options: Partial<GroupConsumerOptions>) => {
@@ -71,7 +71,7 @@ const WAYS: Record<string, (cluster: TwoBrokers, shop: Shop) => Promise<{ close(
   'a pattern that matches its replay topics': (_, { start }) => start({ topics: undefined!, pattern: PATTERN }),
   async 'concurrent keys'({ client }, { handle, retries }) {
     const consumer = await GroupConsumer.join(client, JOINING)
-    void consumer.forEach((record) => handle([record]), { ...retries, concurrency: { keys: 4 } })
+    void consumer.forEach((record) => void handle([record]), { ...retries, concurrency: { keys: 4 } })
     return consumer
   },
   async 'explicit offsets'({ client }, { handle, retries }) {
