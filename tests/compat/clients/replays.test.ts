@@ -5,12 +5,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { replayTopicOf } from '@ottla/client/consumer'
-import { formats, Kafka, TypedTopic } from 'ottla'
-import { StreamsApp } from 'ottla/streams'
+import { formats, TypedTopic } from '@ottla/client'
+import { Kafka } from '@ottla/client/kafka'
+import { StreamsApp } from '@ottla/streams'
 import { kafkaJars, kafkaObstacle, TOOL_JVM } from '../../support/apache-kafka.ts'
 import { BrokerCluster, stateOf } from '../../support/broker-cluster.ts'
 import { Child } from '../../support/child.ts'
-import { OTTLA, succeed } from '../../support/processes.ts'
+import { OTTLA, run } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
@@ -90,7 +91,8 @@ test(
     await killed.stop('SIGKILL')
     const { leader } = await stateOf(await kafka.client(), name)
     await cluster.broker(leader).stop('SIGKILL')
-    await succeed(OTTLA, replay)
+    // The command fails while a partition has no leader.
+    await waitUntil('a complete replay', async () => (await run(OTTLA, replay)).exitCode === 0)
     await waitUntil('the replayed records', () => repaired.length >= RECORDS)
 
     // Whatever a replay had appended to the topic would precede these.

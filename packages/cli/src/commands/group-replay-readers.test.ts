@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { seededRandom } from '@ottla/base'
-import { openClient } from '@ottla/client'
+import { formats, openClient, TypedTopic } from '@ottla/client'
 import { createPartitions, createTopics, deleteAcls, deleteTopics, listGroupOffsets } from '@ottla/client/admin'
 import {
   AssignedConsumer,
@@ -240,6 +240,28 @@ test('a consumer that may not read its replay topic warns, and gets the replay o
     await settle()
     assert.deepEqual(repaired(), BAD)
   })(t))
+
+test(
+  'replayed records are decoded with the formats of their topic, alone and in batches',
+  onTwoBrokers(async (cluster) => {
+    const { state, retries, settle, ottla } = await shop(cluster)
+    const topics = [new TypedTopic('a', { value: formats.text })]
+    const repaired: unknown[] = []
+    const handle = ({ value }: { value: unknown }): void => {
+      if (`${value}` === 'good') return
+      assert.ok(state.isFixed)
+      repaired.push(value)
+    }
+    void (await GroupConsumer.join(cluster.client, { ...JOINING, topics })).forEach(handle, retries)
+    const batched = await GroupConsumer.join(cluster.client, { ...JOINING, group: 'h', topics })
+    void batched.forEachBatch((batch) => batch.records().map(handle), retries)
+    await settle()
+    state.isFixed = true
+    for (const group of ['g', 'h']) await ottla(`group replay-dead-letters ${group} --topic dead`)
+    await settle()
+    assert.deepEqual(repaired, ['bad', 'bad', 'bad', 'bad'])
+  }),
+)
 
 /** Adds a dead letter of `g` from `a-0`, as Spring and Ottla 2 write it. */
 async function addForeignLetter({ producer }: Shop, value: string): Promise<void> {
