@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { replayTopicOf } from '@ottla/client/consumer'
 import { formats, TypedTopic } from '@ottla/client'
+import { replayTopicOf } from '@ottla/client/consumer'
 import { Kafka } from '@ottla/client/kafka'
 import { StreamsApp } from '@ottla/streams'
 import { kafkaJars, kafkaObstacle, TOOL_JVM } from '../../support/apache-kafka.ts'
