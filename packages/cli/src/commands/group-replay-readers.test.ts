@@ -131,9 +131,10 @@ for (const [way, start] of Object.entries(WAYS))
         offsets.filter(({ topic }) => topic.length === 1).map(({ offset }) => offset),
         [2, 2, 2, 2],
       )
-      await start(cluster, fixture)
+      const restarted = await start(cluster, fixture)
       const later = await watch({ group: 'later' })
       await settle()
+      await restarted.close()
       assert.deepEqual([repaired(), running.seen.sort(), matching.seen.sort(), later.seen.sort()], [BAD, ALL, ALL, ALL])
     }),
   )

@@ -58,8 +58,8 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
   const headers = [
     ...record.headers.filter((header) => !header.key.startsWith(EXCEPTION) && header.key !== READS_REPLAYS),
     ...Object.entries(origin).map(([name, text]) => ({ key: `${PREFIX}original-${name}`, value: text })),
-    ...Object.entries(described(error)).map(([name, text]) => ({ key: `${EXCEPTION}${name}`, value: errorText(text) })),
     { key: READS_REPLAYS, value: group },
+    ...Object.entries(described(error)).map(([name, text]) => ({ key: `${EXCEPTION}${name}`, value: errorText(text) })),
   ]
   return { key, value, headers }
 }
