@@ -592,7 +592,8 @@ function isFinishing({ next }: Delivery): boolean {
 
 /** An acquisition is never stored, so releasing an unprocessed record has no stored state to undo. */
 function asUnprocessed({ deliveryCount, repeats }: RecordSpan): Delivery {
-  return { ...IDLE, state: 'available', deliveryCount: repeats > 0 ? deliveryCount : deliveryCount - 1, repeats }
+  if (repeats > 0) return { ...IDLE, state: 'available', deliveryCount, repeats: Math.max(1, repeats - 1) }
+  return { ...IDLE, state: 'available', deliveryCount: deliveryCount - 1 }
 }
 
 function asStored(span: RecordSpan): Delivery {

@@ -33,8 +33,10 @@ export function queuePlan(trial: Trial, areSnapshotsSmall: boolean) {
 
 function groupOf(trial: Trial) {
   const hasDeadLetters = !trial.has('dead-letters:off', 4)
+  const limit = trial.pick('group:delivery-limit', [5, 2, 3])
   return {
-    deliveriesMax: trial.pick('group:delivery-limit', [5, 2, 3]),
+    // A group without dead letters has the default, because a limit that is set would drop jobs.
+    deliveriesMax: hasDeadLetters ? limit : 5,
     lockMs: trial.pick('group:lock', [3_000, 5_000]),
     locksMax: trial.pick('group:record-locks', [2_000, 100]),
     startsAtLatest: trial.has('group:latest'),

@@ -55,11 +55,11 @@ export async function setUpQueue(context: QueueContext): Promise<void> {
     { type: 'group', name: GROUP },
     {
       'share.auto.offset.reset': group.startsAtLatest ? 'latest' : 'earliest',
-      'share.delivery.count.limit': String(group.deliveriesMax),
       'share.record.lock.duration.ms': String(group.lockMs),
       'share.partition.max.record.locks': String(group.locksMax),
       'share.isolation.level': jobs.hasTransactions ? 'read_committed' : 'read_uncommitted',
       ...(group.hasDeadLetters && {
+        'share.delivery.count.limit': String(group.deliveriesMax),
         'errors.deadletterqueue.topic.name': DEAD_LETTERS,
         'errors.deadletterqueue.copy.record.enable': 'true',
       }),
