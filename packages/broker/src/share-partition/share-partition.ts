@@ -12,7 +12,7 @@
 import { deferred, type OffsetRange } from '@ottla/base'
 import type { Timer, Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
-import type { CoordinatorEvent } from '../coordinator/runtime/events.ts'
+import type { EventCause } from '@ottla/protocol/apis/10071-describe-events.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Reader } from '../partition/partition-reads.ts'
@@ -32,6 +32,15 @@ import type { ShareCounters } from './share-counters.ts'
 import type { SharePartitionId } from './share-persister.ts'
 import { readStoredState, type StoredStateOptions } from './stored-state.ts'
 
+/** An event of the group `name`, for clients/event-history.ts. */
+export interface ShareEvent {
+  readonly cause: EventCause
+  readonly name: string
+  readonly partitions: readonly { topic: string; partition: number; fromOffset: number | undefined }[]
+  readonly error?: ErrorName
+  readonly timeoutMs?: number
+}
+
 export interface SharePartitionOptions extends StoredStateOptions {
   /** `share.delivery.delay.ms` of the topic. */
   readonly delayMs: () => number
@@ -39,7 +48,7 @@ export interface SharePartitionOptions extends StoredStateOptions {
   readonly counters: ShareCounters
   readonly deadLetters: Pick<DeadLetters, 'write'>
   readonly timers: Timers
-  readonly onEvent: (event: CoordinatorEvent) => void
+  readonly onEvent: (event: ShareEvent) => void
   /** Settles when the previous instance of this share partition has completed its last write. */
   readonly after: Promise<unknown>
   /** Called once, when the share partition is closed. From then on, every request fails with `error`. */
@@ -416,7 +425,7 @@ export class SharePartition implements PartitionListener {
     this.#end('NOT_LEADER_OR_FOLLOWER')
   }
 
-  #report(event: Omit<CoordinatorEvent, 'name' | 'partitions'>, fromOffset?: number): void {
+  #report(event: Omit<ShareEvent, 'name' | 'partitions'>, fromOffset?: number): void {
     const { topicName: topic, index: partition } = this.partition
     this.#options.onEvent({ ...event, name: this.id.groupId, partitions: [{ topic, partition, fromOffset }] })
   }
