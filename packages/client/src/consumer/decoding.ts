@@ -6,6 +6,7 @@ import { UsageError } from '../errors.ts'
 import { isTypedTopic } from '../option-values.ts'
 import type { DecodedRecord } from '../typed-topic.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
+import { asReplayed, isReplayTopic } from './group/replay-topics.ts'
 
 type Soon<T> = T | Promise<T>
 type AnyRecord = TypedConsumerRecord<unknown, unknown>
@@ -85,7 +86,11 @@ export class Decoding {
   }
 
   readonly batch = async (batch: FetchedBatch): Promise<FetchedBatch | null> => {
-    const records = (await this.records(batch.records())) as ConsumerRecord[] | null
+    // Replayed records have the formats of their original topic.
+    const withTopic = (some: ConsumerRecord[], topicOf: (one: ConsumerRecord) => string): ConsumerRecord[] =>
+      isReplayTopic(batch.topic) ? some.map((one) => ({ ...one, topic: topicOf(one) })) : some
+    const decoded = await this.records(withTopic(batch.records(), (one) => asReplayed(one).topic))
+    const records = decoded && withTopic(decoded as ConsumerRecord[], () => batch.topic)
     return records && batch.slice(records, { fromOffset: batch.fromOffset, untilOffset: batch.nextOffset })
   }
 

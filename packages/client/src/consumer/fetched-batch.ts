@@ -37,6 +37,11 @@ export interface ConsumerRecord {
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers: readonly RecordHeader[]
+  /**
+   * Set if `forEach` delivers a dead letter again. The record then has its original topic, offset and timestamp, and this
+   * is the position of its copy in the group's replay topic.
+   */
+  readonly replay?: { readonly topic: string; readonly offset: number }
 }
 
 /** The position of a reader in a partition: see partition-position.ts. */

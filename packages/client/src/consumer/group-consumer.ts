@@ -37,6 +37,7 @@ import { checkOffsets, type NewOffset } from './group/offset-requests.ts'
 import type { OwnedPartition } from './group/owned-partition.ts'
 import type { PendingCommit, SendOffsets } from './group/pending-commit.ts'
 import { untilAssigned } from './group/readiness.ts'
+import { isReplayTopic } from './group/replay-topics.ts'
 import { Retries, warningsPrinted } from './group/retries.ts'
 import { Workers } from './group/workers.ts'
 import {
@@ -88,6 +89,8 @@ export class GroupConsumer {
   #hasLeft = false
   /** Whether `forEach` or `forEachBatch` has rejected, and the application has not read since. */
   #hasRejected = false
+  /** Whether the consumer reads its group's replays. The option `deadLetters` sets it. @internal */
+  readsReplays = false
   readonly #batchSize: BatchSize
   readonly #decoding: Decoding
 
@@ -245,7 +248,11 @@ export class GroupConsumer {
         // Batches are merged, because the slowest record of a batch blocks the next batch.
         merging: () => ({ recordsMax: Math.max(KEYED_BATCH_RECORDS, keys) }),
         process: (delivery, handlers) =>
-          new KeyedHandling(delivery, { handlers, handler: decoded, recordsMax: keys }).run(),
+          new KeyedHandling(delivery, {
+            handlers,
+            handler: this.#handlerOf(delivery, decoded),
+            recordsMax: keys,
+          }).run(),
       })
     const size = new BatchSize({ quickMs: QUICK_RECORDS_MS })
     await this.#process(options, {
@@ -253,7 +260,7 @@ export class GroupConsumer {
       process: async (delivery, handlers) => {
         const { session } = this.#member
         const beganMs = session.checkedMs
-        await handlers.records(delivery, decoded)
+        await handlers.records(delivery, this.#handlerOf(delivery, decoded))
         size.learn(delivery.batch.recordCount, session.checkedMs - beganMs)
       },
     })
@@ -277,7 +284,7 @@ export class GroupConsumer {
       merging: () => ({ recordsMax: this.#batchSize.recordsMax }),
       process: async (delivery, handlers) => {
         const beganMs = this.#nowMs
-        const hasSucceeded = await handlers.batches(delivery, decoded)
+        const hasSucceeded = await handlers.batches(delivery, this.#isForeignReplay(delivery) ? () => {} : decoded)
         if (hasSucceeded) this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
       },
     })
@@ -340,13 +347,14 @@ export class GroupConsumer {
    * is paused, the processing timeout is suspended: a handler may call this, wait for a database, and call `resume`.
    */
   pause(partitions?: readonly GroupPartition[]): void {
-    this.#member.partitions.pause(partitions === undefined ? null : this.#owned(partitions, 'pause'))
+    const { partitions: owned, replays } = this.#member
+    owned.pause(partitions === undefined ? null : owned.find(replays.with(this.#owned(partitions, 'pause'))))
   }
 
   /** Resumes the given partitions, or all partitions by default. Partitions that are no longer assigned are ignored. */
   resume(partitions?: readonly GroupPartition[]): void {
     const { partitions: owned } = this.#member
-    owned.resume(partitions === undefined ? null : owned.find(partitions))
+    owned.resume(partitions === undefined ? null : owned.find(this.#member.replays.with(partitions)))
   }
 
   /**
@@ -366,7 +374,8 @@ export class GroupConsumer {
     if (partitions !== undefined) return await member.partitions.seek(this.#owned(partitions, 'seek in'), to)
     if (!member.partitions.areAssigned && !this.#isClosed && !member.mayWaitForCaller)
       await untilAssigned(member, { activeTime: this.#client.activeTime, needsPositions: false })
-    await member.partitions.seek(member.partitions.all, to)
+    const assigned = member.partitions.all.filter(({ topic }) => !member.replays.isOwn(topic))
+    await member.partitions.seek(assigned, to)
   }
 
   /**
@@ -458,6 +467,18 @@ export class GroupConsumer {
     })
   }
 
+  /** A replayed record reaches the handler as the record that had failed. */
+  #handlerOf(delivery: Delivery, handler: Handler<ConsumerRecord>): Handler<ConsumerRecord> {
+    if (!isReplayTopic(delivery.owned.topic)) return handler
+    const { replays } = this.#member
+    return this.#isForeignReplay(delivery) ? () => {} : (record, context) => handler(replays.deliver(record), context)
+  }
+
+  /** Whether the consumer's pattern has matched the replay topic of another group. */
+  #isForeignReplay({ owned: { topic } }: Delivery): boolean {
+    return this.#joining.options.pattern !== undefined && isReplayTopic(topic) && !this.#member.replays.isOwn(topic)
+  }
+
   /** Whether the application has closed the consumer or its client. */
   get #isClosed(): boolean {
     return this.#hasLeft || this.#member.end instanceof DisposedError
@@ -494,6 +515,8 @@ export class GroupConsumer {
     const retries = new Retries(this.#client, { ...ofRetries, group, isClosing: () => this.#isClosed })
     const wasClosed = this.#isClosed
     const member = await this.#present()
+    this.readsReplays ||= options.deadLetters != null
+    if (this.readsReplays) member.replays.follow()
     const { deliveries, fetcher } = member
     const isKeyed = keysOf(options) !== null
     const handlers = new Handlers({

@@ -27,6 +27,7 @@ export {
   type GroupOffsets,
   type NewOffset,
 } from './group/offset-requests.ts'
+export { isReplayTopic, replayHeaderOf, replayTopicOf } from './group/replay-topics.ts'
 export { SessionLease } from './group/session-lease.ts'
 export { GroupConsumer } from './group-consumer.ts'
 export type { ForEachOptions, GroupConsumerOptions, SeekTarget } from './group-consumer-options.ts'

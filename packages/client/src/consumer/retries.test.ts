@@ -182,6 +182,7 @@ test('a dead-letter record has the same headers and header encodings as in Sprin
     ['kafka_dlt-original-timestamp', '\0\0\x01\x8b\xcf\xe5\x68\0'],
     ['kafka_dlt-original-timestamp-type', 'CreateTime'],
     ['kafka_dlt-original-consumer-group', 'billing'],
+    ['kafka_dlt-ottla-replays', 'billing'],
     ['kafka_dlt-exception-fqcn', 'TypeError'],
     ['kafka_dlt-exception-cause-fqcn', 'RangeError'],
     ['kafka_dlt-exception-message', 'no number'],

@@ -57,7 +57,7 @@ export class BulkCommits {
       await ports.timers.sleep(backoffMs(attempt, { backoff, random: ports.random }))
       // The wait of `close` may have run out, and the partitions may have other owners by now.
       const assigned = new Set(this.#options.consumer().assignment.map(partitionKey))
-      if (!partitionKeys.isSubsetOf(assigned)) return
+      if (!offsets.every((one) => assigned.has(partitionKey(one)))) return
     }
   }
 

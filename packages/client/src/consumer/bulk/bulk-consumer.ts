@@ -13,6 +13,8 @@ import { Decoding } from '../decoding.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import { drainTimeoutOf, LEAVE_TIMEOUT_MS, PROCESSING_TIMEOUT_MS } from '../group/group-member.ts'
 import { type GroupPartition, partitionKey } from '../group/membership.ts'
+import { withReplays } from '../group/replay-partitions.ts'
+import { asReplayed } from '../group/replay-topics.ts'
 import { warningsPrinted, warnOfFailureAtStop } from '../group/retries.ts'
 import { GroupConsumer } from '../group-consumer.ts'
 import type { ConsumerHealth, PartitionLag } from '../probes.ts'
@@ -103,10 +105,12 @@ export class BulkConsumer {
       ...ofGroup
     } = options
     const bulk = new BulkConsumer(client, { options, decoding })
+    const keysOf = (some: readonly GroupPartition[]) => new Set(withReplays(options.group, some).map(partitionKey))
     const callbacks = {
-      onAssigned: (partitions: readonly GroupPartition[]) => bulk.#commits.assign(partitions),
-      onRevoked: (partitions: readonly GroupPartition[]) => bulk.#revoke(new Set(partitions.map(partitionKey))),
-      onLost: (partitions: readonly GroupPartition[]) => bulk.#lose(new Set(partitions.map(partitionKey))),
+      onAssigned: (partitions: readonly GroupPartition[]) =>
+        bulk.#commits.assign(withReplays(options.group, partitions)),
+      onRevoked: (partitions: readonly GroupPartition[]) => bulk.#revoke(keysOf(partitions)),
+      onLost: (partitions: readonly GroupPartition[]) => bulk.#lose(keysOf(partitions)),
     }
     bulk.#consumer = await GroupConsumer.join(client, { ...ofGroup, ...callbacks, autoCommit: false }, abort)
     client.parts.add(bulk.#part)
@@ -200,6 +204,7 @@ export class BulkConsumer {
     const bulks = this.#bulks
     const { group } = this.#options
     const retries = new BulkRetries(client, { ...options, group, bulks })
+    this.#consumer.readsReplays ||= options.deadLetters != null
     const ending = new AbortController()
     const signal = AbortSignal.any([ending.signal, ...(options.signal == null ? [] : [options.signal])])
     this.#ending = ending
@@ -286,7 +291,7 @@ export class BulkConsumer {
   async #process(call: Call, { handler, retries, signal }: Run): Promise<boolean> {
     const { bulk } = call
     try {
-      await this.#scope.run(() => handler(bulk.records(), { attempt: retries.attemptOf(bulk) }))
+      await this.#scope.run(() => handler(bulk.records().map(asReplayed), { attempt: retries.attemptOf(bulk) }))
       return true
     } catch (error) {
       if (!signal.aborted)

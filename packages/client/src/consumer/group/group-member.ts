@@ -42,6 +42,8 @@ import { OwnedPartitions } from './owned-partitions.ts'
 import { PartitionEnds } from './partition-ends.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
+import { ReplayPartitions } from './replay-partitions.ts'
+import { isReplayTopic } from './replay-topics.ts'
 import { warnOfFailureAtStop } from './retries.ts'
 import { SessionLease } from './session-lease.ts'
 import { TransactionOffsets } from './transaction-offsets.ts'
@@ -70,6 +72,7 @@ export interface GroupMemberOptions {
 export class GroupMember implements CallHost {
   readonly fetcher: Fetcher
   readonly partitions: OwnedPartitions
+  readonly replays: ReplayPartitions
   readonly deliveries: Deliveries
   readonly transactionOffsets: TransactionOffsets
   readonly session: SessionLease
@@ -127,12 +130,14 @@ export class GroupMember implements CallHost {
       identity,
       from,
       start,
+      translate: (given) => this.replays.translate(given),
       commit: (offsets) => this.#commits.commit(offsets, { onStored: () => {}, signal }),
       isolation: options.isolation ?? FETCH_DEFAULTS.isolation,
       onError: (error) => void this.#end(error),
       signal,
     })
     const { fetcher, partitions } = this
+    this.replays = new ReplayPartitions({ client, coordinator, partitions, signal })
     this.ends = new PartitionEnds(client, {
       partitions,
       isolation: options.isolation ?? FETCH_DEFAULTS.isolation,
@@ -371,10 +376,10 @@ export class GroupMember implements CallHost {
   #host(): MembershipHost {
     return {
       revoke: async (partitions) => {
-        this.partitions.remove(await this.#revoke(this.partitions.find(partitions)))
+        this.partitions.remove(await this.#revoke(this.partitions.find(this.replays.with(partitions))))
       },
       lose: async () => await this.#lose(),
-      assign: async (partitions) => await this.#assign(partitions),
+      assign: async (partitions) => await this.#assign(partitions.filter(({ topic }) => !this.replays.isOwn(topic))),
       fail: (error) => {
         void this.#lose()
         void this.#end(error)
@@ -623,7 +628,7 @@ class RebalanceCallbacks {
   async call(callback: Callback | undefined, partitions: () => readonly GroupPartition[]): Promise<void> {
     if (callback === undefined) return
     this.#last = this.#last.then(async () => {
-      const rows = partitions().map(({ topic, partition }) => ({ topic, partition }))
+      const rows = partitions().flatMap(({ topic, partition }) => (isReplayTopic(topic) ? [] : { topic, partition }))
       if (rows.length > 0) await this.#scope.run(async () => await callback(rows))
     })
     this.#last = this.#last.catch((error: unknown) => {

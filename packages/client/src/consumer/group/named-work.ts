@@ -16,7 +16,8 @@ export function isOffsets(given: readonly NewOffset[] | RecordOrBatch): given is
  * explicit offset would be taken for a record, and skip the next one.
  */
 export function offsetAfter(work: RecordOrBatch): NewOffset {
-  const { topic, partition, offset, timestampMs, nextOffset } = Object(work)
+  const { partition, timestampMs, nextOffset, replay } = Object(work)
+  const { topic, offset } = replay ?? Object(work)
   const after = nextOffset ?? (timestampMs === undefined ? null : offset + 1)
   if (typeof topic === 'string' && Number.isInteger(partition) && Number.isSafeInteger(after) && after > 0)
     return { topic, partition, offset: after }

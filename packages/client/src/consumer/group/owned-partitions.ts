@@ -28,6 +28,8 @@ export interface OwnedPartitionsOptions {
   /** Null unless the `from` option is `end`. */
   readonly start: GroupStart | null
   readonly commit: (offsets: readonly NewOffset[]) => Promise<void>
+  /** See `ReplayPartitions.translate`. */
+  readonly translate: (given: readonly NewOffset[]) => readonly NewOffset[]
   readonly onError: (error: Error) => void
   readonly signal: AbortSignal
 }
@@ -206,7 +208,7 @@ export class OwnedPartitions {
     given: readonly NewOffset[],
     { kind, aborted }: { kind: 'given' | 'transaction'; aborted: readonly OwnedPartition[] },
   ): { valid: NewOffset[]; stale: NewOffset[] } {
-    const { valid = [], stale = [] } = Object.groupBy(given, (one) => {
+    const { valid = [], stale = [] } = Object.groupBy(this.#options.translate(given), (one) => {
       const former = this.#former.get(partitionKey(one))
       if (former === undefined) {
         if (this.#hasForgotten && this.get(one) === undefined) return 'stale'

@@ -22,6 +22,7 @@ import { type DeadLetterOptions, deadLetterOf, errorText, type Failure } from '.
 import type { Delivery } from './delivery.ts'
 import type { HandlerCall } from './handler-call.ts'
 import type { PartitionProgress } from './partition-progress.ts'
+import { asReplayed } from './replay-topics.ts'
 
 export interface RetryOptions {
   readonly attempts?: number
@@ -255,8 +256,13 @@ export function retryBackoffMs(
 /** Sends, counts and reports a dead letter. Rejects with the producer's error. */
 export async function sendDeadLetter(
   { tracing, events, ports }: Client,
-  { record, failure, deadLetters }: { record: ConsumerRecord; failure: Failure; deadLetters: DeadLetterOptions },
+  {
+    record: fetched,
+    failure,
+    deadLetters,
+  }: { record: ConsumerRecord; failure: Failure; deadLetters: DeadLetterOptions },
 ): Promise<void> {
+  const record = asReplayed(fetched)
   const { producer, topic } = deadLetters
   const { error, group } = failure
   const name = typeof topic === 'string' ? topic : topic(record, error)
