@@ -9,7 +9,7 @@ import { replayTopicOf } from '@ottla/client/consumer'
 import { Kafka } from '@ottla/client/kafka'
 import { StreamsApp } from '@ottla/streams'
 import { kafkaJars, kafkaObstacle, TOOL_JVM } from '../../support/apache-kafka.ts'
-import { BrokerCluster, stateOf } from '../../support/broker-cluster.ts'
+import { BrokerCluster, stateOf, untilIsr } from '../../support/broker-cluster.ts'
 import { Child } from '../../support/child.ts'
 import { OTTLA, run } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
@@ -23,7 +23,8 @@ test(
   obstacle === null ? {} : { skip: obstacle },
   async () => {
     const small = ['offsets.topic.num.partitions=3', 'transaction.state.log.num.partitions=3']
-    await using cluster = await BrokerCluster.start({ brokers: 3, settings: small })
+    const settings = [...small, 'default.replication.factor=3']
+    await using cluster = await BrokerCluster.start({ brokers: 3, settings })
     using directory = new TempDirectory('replays')
     await using kafka = new Kafka({ brokers: cluster.bootstrap, onEvent() {} })
     const [admin, producer] = [await kafka.admin(), await kafka.producer()]
@@ -90,9 +91,13 @@ test(
     await waitUntil('the first copy', hasBegun)
     await killed.stop('SIGKILL')
     const { leader } = await stateOf(await kafka.client(), name)
+    for (const topic of ['orders', 'dead', name]) await untilIsr(await kafka.client(), topic, cluster.ids)
     await cluster.broker(leader).stop('SIGKILL')
     // The command fails while a partition has no leader.
-    await waitUntil('a complete replay', async () => (await run(OTTLA, replay)).exitCode === 0)
+    await waitUntil('a complete replay', async () => {
+      const { exitCode, errors } = await run(OTTLA, replay)
+      return exitCode === 0 ? { found: true } : { missing: errors }
+    })
     await waitUntil('the replayed records', () => repaired.length >= RECORDS)
 
     // Whatever a replay had appended to the topic would precede these.

@@ -91,7 +91,7 @@ export class LetterRoutes {
     if (present < total) {
       const [outcome] =
         present === 0
-          ? await createTopics(client, [{ name, partitions: total, configs: await this.#configsLike(topic) }], {
+          ? await createTopics(client, [{ name, partitions: total, ...(await this.#settingsLike(topic)) }], {
               signal,
             })
           : await createPartitions(client, [{ name, total }], { signal })
@@ -108,19 +108,22 @@ export class LetterRoutes {
     })
   }
 
-  /** A copy gets the retention and the size limit of its original topic, if the user may read them. */
-  async #configsLike(name: string): Promise<Record<string, string>> {
-    const wanted = { names: ['retention.ms', 'max.message.bytes'], signal: this.#options.signal }
-    const [described] = await describeConfigs(this.#access.client, [{ type: 'topic', name }], wanted)
+  /** A copy gets the replicas of its original topic, and its retention and size limit if the user may read them. */
+  async #settingsLike(name: string): Promise<{ replicationFactor: number; configs: Record<string, string> }> {
+    const { client } = this.#access
+    const { signal } = this.#options
+    const { partitions } = (await describeTopics(client, [name], { signal }))[0]!
+    const wanted = { names: ['retention.ms', 'max.message.bytes'], signal }
+    const [described] = await describeConfigs(client, [{ type: 'topic', name }], wanted)
     const values = new Map(described!.entries.map(({ name, value }) => [name, value]))
-    const [retentionMs, bytesMax] = [values.get('retention.ms'), values.get('max.message.bytes')]
-    return {
+    const retentionMs = values.get('retention.ms')
+    const bytesMax = Math.min(2 ** 31 - 1, Number(values.get('max.message.bytes') ?? Number.NaN) + ADDED_BYTES_MAX)
+    const configs = {
       'cleanup.policy': 'delete',
       ...(retentionMs != null && { 'retention.ms': retentionMs }),
-      ...(bytesMax != null && {
-        'max.message.bytes': String(Math.min(2 ** 31 - 1, Number(bytesMax) + ADDED_BYTES_MAX)),
-      }),
+      ...(bytesMax > 0 && { 'max.message.bytes': String(bytesMax) }),
     }
+    return { replicationFactor: Math.min(...partitions.map(({ replicas }) => replicas.length)), configs }
   }
 
   #partitionCountOf(topic: string): Promise<number> {
