@@ -246,7 +246,7 @@ test(
   'replayed records are decoded with the formats of their topic, alone and in batches',
   onTwoBrokers(async (cluster) => {
     const { state, retries, settle, ottla } = await shop(cluster)
-    const topics = [new TypedTopic('a', { value: formats.text })]
+    const topics = [new TypedTopic('a', { value: formats.text })] as never
     const repaired: unknown[] = []
     const handle = ({ value }: { value: unknown }): void => {
       if (`${value}` === 'good') return

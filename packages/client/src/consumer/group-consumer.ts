@@ -29,7 +29,7 @@ import {
 import { groupProtocol } from './group/group-protocol.ts'
 import { GroupStart } from './group/group-start.ts'
 import type { HandlerContext } from './group/handler-call.ts'
-import { Handlers } from './group/handlers.ts'
+import { type Handler, Handlers } from './group/handlers.ts'
 import { KeyedHandling } from './group/keyed-handling.ts'
 import type { GroupPartition } from './group/membership.ts'
 import { isOffsets, offsetAfter, type RecordOrBatch } from './group/named-work.ts'
