@@ -3,6 +3,7 @@
  * `offsets-of-groups.ts` reads and writes the offsets.
  */
 
+import { crc32 } from 'node:zlib'
 import { type Uuid, ZERO_UUID } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
@@ -140,9 +141,17 @@ interface RequestedCommit {
  */
 function staleCommitError({ staleRequests, offsets }: OffsetOwner, sent: RequestedCommit): ErrorName | null {
   const { groupId, topics, by, caller, producerId } = sent
-  const wouldRewind = offsets.wouldRewind(groupId, topics, producerId)
-  const isRejected = staleRequests.isRejected(committerOf(groupId, by), caller, wouldRewind)
+  const rewinding = offsets.wouldRewind(groupId, topics, producerId) ? digestOf(topics) : null
+  const isRejected = staleRequests.isRejected(committerOf(groupId, by), caller, rewinding)
   return isRejected ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
+}
+
+/** A retry may list its partitions in another order. */
+function digestOf(topics: CommitTopics): number {
+  let sum = 0
+  for (const { name, partitions } of topics)
+    for (const row of partitions) sum += crc32(`${name} ${row.partitionIndex} ${row.committedOffset}`)
+  return sum
 }
 
 /** Handles TxnOffsetCommit. The offsets take effect when the producer's transaction commits. */

@@ -4,19 +4,20 @@
  * state is not in the log.
  *
  * A client may also use several connections at once, so a request on an older connection is rejected only once. If the
- * client still uses that connection, it retries there and the retry is accepted.
+ * client still uses that connection, it retries there and the retry is accepted. The next request of a pipelining client
+ * is not a retry, so requests are told apart by a digest.
  */
 import { BoundedMap } from '@ottla/base'
 import type { Caller } from './group.ts'
 
 /** The maximum number of tracked clients. A bound is safe because only recent requests can be overtaken by a retry. */
 const CLIENTS_MAX = 10_000
-const REJECTED_CONNECTIONS_MAX = 8
+const REJECTED_REQUESTS_MAX = 8
 
 interface Client {
   readonly newest: number
-  /** Older connections on which a request was rejected since the last request on the newest connection. */
-  readonly rejected: number[]
+  /** The requests that were rejected on older connections since the last request on the newest connection. */
+  readonly rejected: string[]
 }
 
 export class StaleRequests {
@@ -29,24 +30,25 @@ export class StaleRequests {
   }
 
   /**
-   * Whether to reject the request. `client` identifies the sender and the subject of its request. `wouldUndo` is true
-   * if a stale duplicate would undo a change.
+   * Whether to reject the request. `client` identifies the sender and the subject of its request. `undoing` is the
+   * request's digest if a stale duplicate would undo a change, and otherwise null.
    */
-  isRejected(client: string, { connectionId }: Pick<Caller, 'connectionId'>, wouldUndo: boolean): boolean {
+  isRejected(client: string, { connectionId }: Pick<Caller, 'connectionId'>, undoing: number | null): boolean {
     const known = this.#clients.get(client)
-    if (known !== undefined && connectionId < known.newest) return wouldUndo && rejectOnce(known.rejected, connectionId)
+    if (known !== undefined && connectionId < known.newest)
+      return undoing !== null && rejectOnce(known.rejected, `${connectionId} ${undoing}`)
     this.#clients.set(client, { newest: connectionId, rejected: [] })
     return false
   }
 }
 
 /**
- * Returns true the first time that it is called for a connection. Rejections are tracked per connection, because stale
- * duplicates from several connections may arrive in succession.
+ * Returns true the first time that it is called for a request. Several rejections are tracked, because stale duplicates
+ * from several connections may arrive in succession.
  */
-function rejectOnce(rejected: number[], connectionId: number): boolean {
-  const at = rejected.indexOf(connectionId)
+function rejectOnce(rejected: string[], request: string): boolean {
+  const at = rejected.indexOf(request)
   if (at >= 0) rejected.splice(at, 1)
-  else if (rejected.push(connectionId) > REJECTED_CONNECTIONS_MAX) rejected.shift()
+  else if (rejected.push(request) > REJECTED_REQUESTS_MAX) rejected.shift()
   return at < 0
 }

@@ -552,6 +552,9 @@ function isLoaded(route: Route): route is LoadedRoute {
  * Add an API here only if pipelining saves a wait for an fsync or a long poll, and if the client cannot be misled when
  * the later response contains older state than the earlier response. The API's handler must apply requests in order, or
  * call `holdNext`.
+ *
+ * The other APIs that wait for an fsync gain nothing: clients send one request at a time for each transaction and each
+ * share session, and a group member has one heartbeat, JoinGroup or SyncGroup in flight.
  */
 interface Pipelining<A extends AnyApi = AnyApi> {
   /** Whether the next request of this API may start while this one is in flight. */
@@ -578,6 +581,9 @@ const PIPELINED: { readonly [name: string]: Pipelining | undefined } = {
   // Pipelined batches share an fsync. They are appended in order, so their offsets increase. A stale leader hint is
   // harmless, because clients compare leader epochs (KIP-951).
   Produce: ALWAYS,
+  // Pipelined commits share an fsync, so heartbeats do not queue behind a consumer's asynchronous commits. The coordinator
+  // applies each commit before its handler returns, and a response contains no state.
+  OffsetCommit: ALWAYS,
   // A follower sends a second request to add partitions to its waiting incremental fetch, because producers are waiting
   // for the follower's fetch offsets in those partitions. The response to that request is empty.
   Fetch: FETCH,
