@@ -62,6 +62,10 @@ class Transfer implements AsyncDisposable {
     return lines.filter(({ fields }) => fields.event === 'election.leader-not-drained').length
   }
 
+  hostOf(id: number): string {
+    return this.cluster.image.brokers.get(id)!.listeners[0]!.host
+  }
+
   async reassign(replicas: readonly number[]): Promise<void> {
     await this.cluster.time.until(alterPartitionReassignments(this.client, [{ topic: 't', partition: 0, replicas }]))
   }
@@ -84,8 +88,8 @@ class Transfer implements AsyncDisposable {
    * Starts a producer that pipelines its requests to the first leader, until a batch is rejected or the connection
    * ends.
    */
-  produce(acks: -1 | 0 | 1, { intervalMs = SEND_INTERVAL_MS } = {}): void {
-    this.#loads.push(this.#produce(acks, intervalMs))
+  produce(acks: -1 | 0 | 1, { intervalMs = SEND_INTERVAL_MS, topic = 't' } = {}): void {
+    this.#loads.push(this.#produce(acks, { intervalMs, topic }))
   }
 
   async stopProducers(): Promise<void> {
@@ -110,7 +114,7 @@ class Transfer implements AsyncDisposable {
     return new RawClient(await network.join('producer').connect({ host, port, timeoutMs: 1000 }))
   }
 
-  async #produce(acks: -1 | 0 | 1, intervalMs: number): Promise<void> {
+  async #produce(acks: -1 | 0 | 1, { intervalMs, topic }: { intervalMs: number; topic: string }): Promise<void> {
     const { time } = this.cluster
     using connection = await this.connect()
     let responses = Promise.resolve()
@@ -118,7 +122,7 @@ class Transfer implements AsyncDisposable {
     for (let number = 0; this.#isSending && !connection.ended && time.monotonicMs() < endMs; number++) {
       const [value, sentMs] = [`${acks} ${number}`, time.monotonicMs()]
       const records = batchOf({ records: [{ value, timestampMs: time.wallMs() }] })
-      const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
+      const topicData = [{ name: topic, partitionData: [{ index: 0, records }] }]
       connection.send(Produce, PRODUCE_VERSION, { acks, timeoutMs: 30_000, topicData })
       const receive = async (): Promise<void> => {
         const response = await connection.receive(Produce, PRODUCE_VERSION)
@@ -176,6 +180,83 @@ for (const isOnController of [false, true]) {
     await transfer.stopProducers()
     const acknowledged = transfer.sent.filter(({ outcome }) => outcome === 'NONE').map(({ value }) => value)
     assert.deepEqual([await transfer.storedValues(), transfer.undrainedCount], [acknowledged.toSorted(), 0])
+  })
+}
+
+for (const [when, stallsAtMs] of [
+  ['before', -500],
+  ['just as', 0],
+] as const) {
+  for (const stallMs of [2_500, 60_000]) {
+    for (const isOnController of [false, true]) {
+      test(`a successor stalls for ${stallMs} ms ${when} the ${isOnController ? 'controller' : 'leader'} stops, and the log has exactly the acknowledged batches`, async () => {
+        await using transfer = await Transfer.start({ isOnController })
+        const { cluster, replicas } = transfer
+        for (const acks of [-1, 1] as const) transfer.produce(acks, { intervalMs: 20 })
+        await cluster.time.run(200)
+        cluster.pauseBroker(replicas[1])
+        const resuming = cluster.time.after(stallMs, () => cluster.continueBroker(replicas[1]))
+        await cluster.time.run(-stallsAtMs)
+        const startMs = cluster.time.monotonicMs()
+        await cluster.stopBroker(replicas[0])
+        const tookMs = cluster.time.monotonicMs() - startMs
+        resuming.cancel()
+        if (stallMs > tookMs) cluster.continueBroker(replicas[1])
+        await transfer.stopProducers()
+        const acknowledged = transfer.sent.filter(({ outcome }) => outcome === 'NONE').map(({ value }) => value)
+        assert.deepEqual([await transfer.storedValues(), transfer.undrainedCount], [acknowledged.toSorted(), 0])
+        // The session of a follower ends after 9 s, and the listener then waits 3 s for it to close its connection.
+        assert.ok(tookMs < Math.min(stallMs, 12_000) + 1_500, `${tookMs} ms`)
+      })
+    }
+  }
+}
+
+test('a stop that waits for a stalled follower serves its other partitions, and ends if the follower stays in the ISR', async () => {
+  await using transfer = await Transfer.start()
+  const { cluster, client, replicas } = transfer
+  await cluster.time.until(createTopics(client, [{ name: 'other', assignments: [[replicas[0], replicas[2]]] }]))
+  await cluster.time.run(1000)
+  cluster.network.cut(transfer.hostOf(replicas[0]), transfer.hostOf(replicas[1]))
+  using stalled = await cluster.time.until(transfer.connect())
+  const topicData = [{ name: 't', partitionData: [{ index: 0, records: batchOf() }] }]
+  stalled.send(Produce, PRODUCE_VERSION, { acks: -1, timeoutMs: 30_000, topicData })
+  transfer.produce(-1, { intervalMs: 200, topic: 'other' })
+  await cluster.time.run(200)
+  const startMs = cluster.time.monotonicMs()
+  await cluster.stopBroker(replicas[0])
+  const tookMs = cluster.time.monotonicMs() - startMs
+  await transfer.stopProducers()
+  const longestMs = Math.max(...transfer.sent.map(({ waitMs }) => waitMs))
+  assert.ok(tookMs < 17_000 && longestMs < 1_500, `the stop took ${tookMs} ms, and a batch ${longestMs} ms`)
+})
+
+for (const intervalMs of [20, 100]) {
+  test(`of batches every ${intervalMs} ms, few are stored but not acknowledged while a follower is stalled`, async () => {
+    await using transfer = await Transfer.start({ settings: { 'replica.lag.time.max.ms': '70000' } })
+    const { cluster, replicas } = transfer
+    const { time } = cluster
+    using connection = await time.until(transfer.connect())
+    cluster.disk(replicas[1]).holdSyncs()
+    const count = 12_000 / intervalMs
+    for (let number = 0; number < count; number++) {
+      const records = batchOf({ records: [{ value: `${number}`, timestampMs: time.wallMs() }] })
+      const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
+      connection.send(Produce, PRODUCE_VERSION, { acks: -1, timeoutMs: 5_000, topicData })
+      await time.run(intervalMs)
+    }
+    cluster.disk(replicas[1]).releaseSyncs()
+    const resumedMs = time.monotonicMs()
+    let failed = 0
+    for (let number = 0; number < count; number++) {
+      const response = await time.until(connection.receive(Produce, PRODUCE_VERSION))
+      const { errorCode, baseOffset } = response!.responses[0]!.partitionResponses[0]!
+      if (errorCode !== 0) failed++
+      else assert.equal(baseOffset, number)
+    }
+    // Those of the first 100 ms time out, and then one in each timeout.
+    assert.equal(failed, 100 / intervalMs + 2)
+    assert.ok(time.monotonicMs() - resumedMs < 1_000, 'The waiting batches must share their fsyncs')
   })
 }
 

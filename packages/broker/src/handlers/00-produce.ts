@@ -16,6 +16,9 @@
  * - it may begin a transaction in its partition, which the transaction coordinator has to confirm
  *   (produce/transactional-batches.ts).
  *
+ * A batch that is appended but not acknowledged in time is sent again, and without idempotence it is then stored twice.
+ * So while a follower stalls a partition, a connection gets only one such batch appended at a time, as in Kafka.
+ *
  * Every failed batch is remembered, so that the producer's later batches cannot overtake its retry
  * (partition/leader/rejected-batches.ts).
  */
@@ -24,6 +27,7 @@ import { freeBuffer } from '@ottla/base'
 import { isAuditTopic, type TopicImage } from '@ottla/metadata'
 import { type ErrorName, errorMessage, errorName, type RequestOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { batchProducerId } from '@ottla/protocol/records'
 import type { InspectedCopy, RequestInspections } from '../partition/leader/batch-inspector.ts'
 import { type BatchRejection, checkProducedRecords, rejectBatch } from '../partition/leader/batch-validation.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
@@ -90,6 +94,8 @@ interface ProduceOperation {
   readonly response: PendingResponse
   /** Resolves when the uploads of diskless topics to the object store have caught up. Null if there is no backlog. */
   whenUploadsCaughtUp: Promise<void> | null
+  /** Set if a batch without idempotence was appended to a stalled partition. Resolves when the stall ends. */
+  stall: Promise<void> | null
 }
 
 /** A batch as the request has it, before any check. */
@@ -128,11 +134,14 @@ export function produce(parts: Parts): ServedApi<typeof Produce> {
       inspections: parts.inspector.begin(context),
       response: new PendingResponse(parts, context),
       whenUploadsCaughtUp: null,
+      stall: null,
     }
     const postponed = produceAll(operation)
     if (postponed.length > 0) return respondAfterPostponed(operation, postponed)
-    if (operation.whenUploadsCaughtUp !== null) context.holdNext(operation.whenUploadsCaughtUp)
-    return respond(operation)
+    const reply = respond(operation)
+    const hold = holdOf(operation, reply)
+    if (hold !== null) context.holdNext(hold)
+    return reply
   }
   return { ...serve(Produce, handle, failedReply, hasRejectedBatch), bytesQuota: () => 'producer_byte_rate' }
 }
@@ -262,6 +271,8 @@ function append(operation: ProduceOperation, partition: Partition, batch: Checke
   if (result.kind === 'storing') {
     operation.whenUploadsCaughtUp = result.whenWritable ?? operation.whenUploadsCaughtUp
     context.pauseFor(result.throttleMs)
+  } else if (result.kind === 'appended' && acks === -1 && batchProducerId(buffer, at) < 0) {
+    operation.stall ??= partition.leaderRole?.stall ?? null
   }
   waiter.entry = result.kind === 'storing' ? entryWhenStored(waiter, result.result) : entryOf(partition, result)
   return waiter.entry
@@ -269,6 +280,11 @@ function append(operation: ProduceOperation, partition: Partition, batch: Checke
 
 function respond({ request, response }: ProduceOperation) {
   return request.acks === 0 ? response.closeOnError() : response.whenAcknowledged()
+}
+
+/** Returns what the connection's next request must wait for, after all batches of this request are appended. */
+function holdOf({ whenUploadsCaughtUp, stall }: ProduceOperation, reply: unknown): Promise<unknown> | null {
+  return stall === null ? whenUploadsCaughtUp : Promise.all([whenUploadsCaughtUp, Promise.race([stall, reply])])
 }
 
 // The following functions handle batches that wait. They are separate from the steps above, because V8 allocates the
@@ -350,9 +366,9 @@ function entryWhenStored(waiter: PendingBatch, stored: Promise<AppendResult>): P
 
 function respondAfterPostponed(operation: ProduceOperation, postponed: readonly PostponedBatch[]) {
   const appended = appendPostponed(operation, postponed)
-  // Read `whenUploadsCaughtUp` only afterwards, because appending the postponed batches may set it.
-  operation.context.holdNext(appended.then(() => operation.whenUploadsCaughtUp))
-  return appended.then(() => respond(operation))
+  const reply = appended.then(() => respond(operation))
+  operation.context.holdNext(appended.then(() => holdOf(operation, reply)))
+  return reply
 }
 
 /**

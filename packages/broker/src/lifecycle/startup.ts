@@ -26,6 +26,7 @@ import type { Registration } from '../cluster/membership/registration.ts'
 import type { Expiry } from '../conditions/certificate-watch.ts'
 import { checkGrantsNothing } from '../legacy/metadata-levels.ts'
 import type { AdminServer } from '../metrics/server.ts'
+import { drainForStop } from '../partition/leader/transfer-hold.ts'
 import { ACL_PREFIX, unenforcedAcls } from '../security/unenforced-acls.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
@@ -39,6 +40,12 @@ import type { WaitingProbes } from './waiting-probes.ts'
 
 /** How long a stopping broker waits for other brokers to take over the partitions that it leads. */
 const LEAVE_TIMEOUT_MS = 30_000
+/**
+ * Before that, it waits for stalled followers. One that hangs leaves the ISR when its session has expired, so the wait
+ * lasts a session and this margin.
+ */
+const DRAIN_MARGIN_MS = 3_000
+const DRAIN_MS_MAX = 20_000
 /**
  * How long it then keeps its connections open, so that producers learn of the new leaders from a response instead of a
  * disconnect.
@@ -151,8 +158,15 @@ export async function startServing(options: StartOptions, run: Run): Promise<Ser
 /** The first step of a controlled shutdown. */
 async function leave(parts: Assembly, registration: Registration): Promise<void> {
   const { partitions, image, config, brokerId, limits, ports } = parts
-  const written = [...partitions.all()].filter(({ isLeader, traffic }) => isLeader && traffic.inBytes > 0)
+  const led = [...partitions.all()].filter(({ isLeader }) => isLeader)
+  const written = led.filter(({ traffic }) => traffic.inBytes > 0)
   parts.lifetime.onShutdownStep?.('other brokers to take over the partitions')
+  await drainForStop(led, {
+    ...ports,
+    timeoutMs: Math.min(config().int('broker.session.timeout.ms') + DRAIN_MARGIN_MS, DRAIN_MS_MAX),
+    mayMove: ({ image: { isr } }) =>
+      registration.session.isLive && isr.some((id) => id !== brokerId && isEligible(image(), id)),
+  })
   await registration.leave(LEAVE_TIMEOUT_MS)
   const hasMoved = written.some(({ image: { leader } }) => leader !== brokerId && isEligible(image(), leader))
   if (hasMoved && limits.hasClients(config())) await ports.timers.sleep(REDIRECT_MS)

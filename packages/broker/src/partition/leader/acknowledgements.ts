@@ -9,6 +9,9 @@ import { ProtocolError } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
 import type { AckRequest, BatchWaiter } from './partition-requests.ts'
 
+/** If the high watermark stands still for this long while producers wait for it, the partition is stalled. */
+const STALLED_MS = 100
+
 interface AcknowledgementsOptions {
   readonly log: Log
   readonly leader: { acksOneOffset(): number }
@@ -30,6 +33,9 @@ export class Acknowledgements {
   #uncommitted: OffsetWaiters | null = null
   /** Base offset of the newest batch that this leader has appended. */
   #lastBaseOffset = -1
+  /** Since when producers have waited without an advance of the high watermark. Their timeouts do not reset it. */
+  #waitingSinceMs: number | null = null
+  #stall: Deferred<void> | null = null
 
   constructor(options: AcknowledgementsOptions) {
     this.#log = options.log
@@ -46,6 +52,17 @@ export class Acknowledgements {
   /** Base offset of the first `acks=all` batch that is not fsynced; Infinity if there is none. */
   get firstUnsyncedAcksAll(): number {
     return this.#unsynced.from
+  }
+
+  /**
+   * Null unless the partition is stalled by a follower. The promise resolves when the high watermark advances, or the
+   * waiters fail.
+   */
+  stallAt(highWatermark: number): Promise<void> | null {
+    if (this.#waitingSinceMs === null || (!this.#log.isCaching && this.#log.syncedOffset <= highWatermark)) return null
+    if (this.#clock.monotonicMs() < this.#waitingSinceMs + STALLED_MS) return null
+    this.#stall ??= deferred()
+    return this.#stall.promise
   }
 
   /**
@@ -106,6 +123,7 @@ export class Acknowledgements {
   #awaitCommit({ waiter, timeoutMs }: AckRequest): void {
     if (waiter === undefined) return
     this.#uncommitted ??= new OffsetWaiters({ clock: this.#clock, timers: this.#timers })
+    this.#waitingSinceMs ??= this.#clock.monotonicMs()
     this.#uncommitted.add(waiter, { offset: this.#log.logEndOffset, timeoutMs })
   }
 
@@ -122,6 +140,7 @@ export class Acknowledgements {
   /** Called when everything below `offset` is committed. */
   committed(offset: number): void {
     this.#uncommitted?.passed(offset)
+    this.#endStall()
   }
 
   verify(highWatermark: number): void {
@@ -131,6 +150,13 @@ export class Acknowledgements {
   fail(error: Error): void {
     this.#unwritten?.fail(error)
     this.#uncommitted?.fail(error)
+    this.#endStall()
+  }
+
+  #endStall(): void {
+    this.#waitingSinceMs = this.#uncommitted?.count ? this.#clock.monotonicMs() : null
+    this.#stall?.resolve()
+    this.#stall = null
   }
 }
 

@@ -21,13 +21,15 @@ const HOLD_MS_MAX = 12_000
  * producers.
  */
 const HOLD_INTERVAL_MS_MIN = 30_000
+/** How long a stopping broker continues to hold after its own drain, for the controller's request. */
+const STOP_HOLD_MS = 3_000
 const DRAIN_CHECK_MS = 2
 
 /** The hold of one leader role. It ends with the role. */
 export class TransferHold {
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  #startMs: number | null = null
-  #durationMs = 0
+  #startMs = Number.NEGATIVE_INFINITY
+  #endMs: number | null = null
   /**
    * Set once the drain knows its end offset. Until then, a stream of admitted batches with `acks=0` could keep it
    * waiting.
@@ -39,12 +41,12 @@ export class TransferHold {
   }
 
   get isActive(): boolean {
-    return this.#startMs !== null && this.#clock.monotonicMs() < this.#startMs + this.#durationMs
+    return this.#endMs !== null && this.#clock.monotonicMs() < this.#endMs
   }
 
   /** Whether a hold has ended since this monotonic time. */
   hasEndedAfter(ms: number): boolean {
-    return this.#startMs !== null && ms < this.#startMs + this.#durationMs && !this.isActive
+    return this.#endMs !== null && ms < this.#endMs && !this.isActive
   }
 
   /** Whether a new batch must wait. */
@@ -55,10 +57,15 @@ export class TransferHold {
   /** Does nothing if the previous hold began recently. */
   begin(timeoutMs: number): void {
     const nowMs = this.#clock.monotonicMs()
-    if (this.#startMs !== null && nowMs < this.#startMs + HOLD_INTERVAL_MS_MIN) return
+    if (nowMs < this.#startMs + HOLD_INTERVAL_MS_MIN) return
     this.#startMs = nowMs
-    this.#durationMs = Math.min(HOLD_TIMEOUTS * timeoutMs, HOLD_MS_MAX)
-    this.isEndKnown = false
+    this.holdFor(Math.min(HOLD_TIMEOUTS * timeoutMs, HOLD_MS_MAX))
+  }
+
+  /** Begins a hold, or replaces the end of the current one. */
+  holdFor(ms: number): void {
+    if (!this.isActive) this.isEndKnown = false
+    this.#endMs = this.#clock.monotonicMs() + ms
   }
 }
 
@@ -88,14 +95,52 @@ export async function drainForTransfer(request: TransferRequest, options: DrainO
   const endMs = clock.monotonicMs() + request.timeoutMs
   const drains = request.partitions.flatMap(({ topicId, index, leaderEpoch }) => {
     const partition = partitions.find(topicId, index)
-    return partition?.isLeader === true && partition.leaderEpoch <= leaderEpoch ? [new Drain(partition, request)] : []
+    if (partition?.isLeader !== true || partition.leaderEpoch > leaderEpoch) return []
+    partition.leaderRole?.transferHold.begin(request.timeoutMs)
+    return [new Drain(partition)]
   })
-  const isWaiting = (drain: Drain): boolean => drain.isPossible && !drain.check()
-  for (let left = drains.filter(isWaiting); left.length > 0; left = left.filter(isWaiting)) {
+  const isDrained = await waitForAll(drains, { isWaiting: (drain) => drain.isWaiting(), endMs, clock, timers })
+  return isDrained && drains.every((drain) => drain.isPossible)
+}
+
+interface StopOptions<Led> extends Pick<DrainOptions, 'clock' | 'timers'> {
+  readonly timeoutMs: number
+  /** Whether another broker could take over the partition now. */
+  readonly mayMove: (partition: Led) => boolean
+}
+
+/**
+ * Drains the partitions of a broker before it announces its stop. The controller waits only briefly, because failovers
+ * wait with it, whereas the broker can wait until a stalled follower has resumed or left the ISR. It first waits without
+ * a hold, so that a follower that is already stalled delays no other partition.
+ */
+export async function drainForStop<Led extends LedPartition>(
+  partitions: readonly Led[],
+  { timeoutMs, mayMove, clock, timers }: StopOptions<Led>,
+): Promise<void> {
+  const time = { endMs: clock.monotonicMs() + timeoutMs, clock, timers }
+  const helps = (partition: Led): boolean => partition.leaderRole?.isUnderMinIsr === false && mayMove(partition)
+  const ends = partitions.map((partition) => ({ partition, endOffset: partition.log.logEndOffset }))
+  const isBehind = ({ partition, endOffset }: (typeof ends)[number]): boolean =>
+    partition.highWatermark < endOffset && helps(partition)
+  if (!(await waitForAll(ends, { ...time, isWaiting: isBehind }))) return
+  const held = partitions.filter(helps).map((partition) => ({ partition, drain: new Drain(partition) }))
+  for (const { partition } of held) partition.leaderRole!.transferHold.holdFor(timeoutMs)
+  await waitForAll(held, { ...time, isWaiting: ({ partition, drain }) => drain.isWaiting() && helps(partition) })
+  for (const { partition } of held) partition.leaderRole?.transferHold.holdFor(STOP_HOLD_MS)
+}
+
+/** Returns false if one of them is still waiting at the monotonic time `endMs`. */
+async function waitForAll<T>(
+  all: readonly T[],
+  options: Pick<DrainOptions, 'clock' | 'timers'> & { isWaiting: (one: T) => boolean; endMs: number },
+): Promise<boolean> {
+  const { isWaiting, endMs, clock, timers } = options
+  for (let left = all.filter(isWaiting); left.length > 0; left = left.filter(isWaiting)) {
     if (clock.monotonicMs() >= endMs) return false
     await timers.sleep(DRAIN_CHECK_MS)
   }
-  return drains.every((drain) => drain.isPossible)
+  return true
 }
 
 class Drain {
@@ -106,9 +151,8 @@ class Drain {
    */
   #endOffset: number | null = null
 
-  constructor(partition: LedPartition, { timeoutMs }: TransferRequest) {
+  constructor(partition: LedPartition) {
     this.#partition = partition
-    partition.leaderRole?.transferHold.begin(timeoutMs)
   }
 
   /** Whether new batches are held, and the earlier ones can be committed. */
@@ -117,14 +161,15 @@ class Drain {
     return role?.transferHold.isActive === true && !role.isUnderMinIsr
   }
 
-  /** Returns whether the drain is complete. */
-  check(): boolean {
+  /** Whether the drain is possible, but not complete. */
+  isWaiting(): boolean {
+    if (!this.isPossible) return false
     const { log, batchHold, highWatermark, leaderRole } = this.#partition
     if (this.#endOffset === null) {
-      if (batchHold.hasAdmitted) return false
+      if (batchHold.hasAdmitted) return true
       this.#endOffset = log.logEndOffset
       leaderRole!.transferHold.isEndKnown = true
     }
-    return Math.min(highWatermark, log.releasedOffset) >= this.#endOffset
+    return Math.min(highWatermark, log.releasedOffset) < this.#endOffset
   }
 }
