@@ -17,11 +17,11 @@ async function setUp({ client, fill, time, network, faults }: TwoBrokers) {
   await fill('t')
   const received: ShareRecord[] = []
   const finishing = deferred<void>()
-  const join = (concurrency: number) => {
+  const join = (concurrency: number, { ignoresSignal = false } = {}) => {
     const consumer = ShareConsumer.join(client, { group: 'g', topics: ['t'], drainTimeoutMs: 0 })
     const handle = (record: ShareRecord) => {
       received.push(record)
-      return Promise.race([finishing.promise, aborted(record.signal)])
+      return ignoresSignal ? time.sleep(20_000) : Promise.race([finishing.promise, aborted(record.signal)])
     }
     void consumer.forEach(handle, { concurrency })
     return consumer
@@ -33,6 +33,14 @@ async function setUp({ client, fill, time, network, faults }: TwoBrokers) {
     received,
     join,
     reset,
+    /** Closes only the brokers' ends of the connections. Their FINs do not arrive. */
+    halfClose() {
+      for (const host of ['own', 'other']) {
+        network.delay(host, 'client', () => 86_400_000)
+        network.giveUp(host, 'client')
+        network.delay(host, 'client', () => 0)
+      }
+    },
     finish: finishing.resolve,
     counts: () => received.map(({ deliveryCount }) => deliveryCount).join(''),
     lost: () =>
@@ -161,13 +169,13 @@ test(
 )
 
 test(
-  'a member that has long had no answer still gets the time to reconnect',
+  'a member that was blocked for longer than the grace period still gets the time to reconnect',
   onTwoBrokers(async (cluster) => {
     const { join, lost } = await setUp(cluster)
     await using _consumer = join(8)
     await cluster.time.sleep(2_000)
     cluster.faults.once(ShareAcknowledge, async () => {
-      await cluster.time.sleep(8_000)
+      cluster.time.stall(8_000)
       cluster.faults.once(ShareFetch, (_, send) => cluster.time.sleep(500).then(() => send()))
       throw new ConnectionClosedError('The connection was reset')
     })
@@ -175,6 +183,93 @@ test(
     assert.equal(lost(), '')
   }),
 )
+
+for (const [who, concurrency] of [
+  ['a busy member', 8],
+  ['a member that fetches', 20],
+] as const) {
+  test(
+    `${who} replaces a connection that is closed without notice, and keeps its locks`,
+    onTwoBrokers(async (cluster) => {
+      const { join, halfClose, counts, lost } = await setUp(cluster)
+      await using _consumer = join(concurrency)
+      await cluster.time.sleep(2_000)
+      await using _idle = join(1)
+      for (const pauseMs of [7_300, 7_300, 7_300, 40_000]) {
+        halfClose()
+        await cluster.time.sleep(pauseMs)
+      }
+      assert.deepEqual([counts(), lost()], ['11111111', ''])
+    }),
+  )
+
+  for (const [how, isNoticed] of [
+    ['without notice', false],
+    ['with a reset', true],
+  ] as const) {
+    test(
+      `${who} aborts its handlers within the grace period if the connection closes ${how}, and new ones hang`,
+      onTwoBrokers(async (cluster) => {
+        const { join, halfClose, reset, counts, lost } = await setUp(cluster)
+        await using _consumer = join(concurrency)
+        await cluster.time.sleep(2_300)
+        if (isNoticed) reset()
+        else halfClose()
+        await cluster.time.sleep(1)
+        cluster.network.cut('client')
+        await cluster.time.sleep(6_900)
+        assert.equal(lost().length, 8)
+        await cluster.time.sleep(1_000)
+        cluster.network.heal('client')
+        await cluster.time.sleep(5_000)
+        assert.equal(counts(), '1111111122222222')
+      }),
+    )
+  }
+}
+
+test(
+  'a slow acknowledgement is stored, and costs no lock',
+  onTwoBrokers(async (cluster) => {
+    const { join, received, counts, lost } = await setUp(cluster)
+    await using consumer = join(8)
+    await cluster.time.sleep(2_000)
+    for (const host of ['own', 'other']) cluster.network.delay(host, 'client', () => 3_500)
+    await cluster.time.sleep(5_000)
+    received[0]!.accept()
+    await consumer.commit()
+    await cluster.time.sleep(10_000)
+    assert.deepEqual([counts(), lost()], ['11111111', ''])
+    for (const host of ['own', 'other']) cluster.network.heal(host, 'client')
+  }),
+)
+
+for (const [when, isInFlight] of [
+  ['after it has given up', false],
+  ['while it gives up', true],
+] as const) {
+  test(
+    `a member that reconnects ${when} releases its records, although its handlers still run`,
+    onTwoBrokers(async (cluster) => {
+      const { join, counts, lost } = await setUp(cluster)
+      await using _consumer = join(8, { ignoresSignal: true })
+      await cluster.time.sleep(2_000)
+      await using _idle = join(8)
+      await cluster.time.sleep(2_000)
+      // The broker sees no closed connection, so it keeps the locks.
+      const isOver = () => lost().length >= 8
+      cluster.faults.reject(ShareAcknowledge, () => !isOver())
+      cluster.faults.on(ShareFetch, async (request, send) => {
+        if (!request.heldRecords?.length) return await send()
+        if (!isInFlight) throw new Error('planted')
+        while (!isOver()) await cluster.time.sleep(100)
+        return await send()
+      })
+      await cluster.time.sleep(9_000)
+      assert.equal(counts(), '1'.repeat(16))
+    }),
+  )
+}
 
 test(
   'the handlers of a stopped broker are aborted without waiting for the grace period',

@@ -5,7 +5,8 @@
  *
  * The session epoch counts the requests. After an error, a new session begins, and the member keeps its acquired
  * records. After a lost connection, Apache Kafka releases them to other members. Ottla keeps them for a grace period, and
- * confirms them in the first response of the next session (packages/broker/src/share-partition/README.md).
+ * confirms them in the first response of the next session (packages/broker/src/share-partition/README.md). The broker's
+ * end of a connection can close without notice, so silence counts as a lost connection too.
  */
 import { Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -24,7 +25,7 @@ import {
 } from '@ottla/protocol/records'
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
-import { DisposedError, UnsupportedVersionError } from '../../errors.ts'
+import { ConnectionClosedError, DisposedError, UnsupportedVersionError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'
 import { type ConsumerRecord, SingleRecords } from '../fetched-batch.ts'
 import { WakeableSleep } from '../group/wakeable-sleep.ts'
@@ -73,6 +74,11 @@ const BYTES_MAX = 16 * 1024 * 1024
 const IDLE_MS = 1_000
 /** The member gives up its locks this long before the grace period can end, because it checks them only periodically. */
 const GRACE_MARGIN_MS = 500
+/**
+ * The request timeout while the member holds records. It allows for a slow fsync, and leaves time to reconnect within the
+ * grace period.
+ */
+const SILENCE_MS_MAX = 4_000
 /** A member that closes its session gives up after this many failed requests. The first may only reveal a reconnect. */
 const END_FAILURES_MAX = 2
 /** The shortest wait of a fetch that may hold back acknowledgements, in ms. */
@@ -222,7 +228,8 @@ export class ShareSession {
 
   /** The time until a request is due even if there is nothing to fetch or to acknowledge. */
   get #keepAliveInMs(): number {
-    if (this.#outage !== null && this.#nowMs < this.#outage.endMs) return 0
+    // The broker may still keep the locks that the member has given up. A new session releases them.
+    if (this.#outage !== null && (this.#nowMs < this.#outage.endMs || this.#options.partitions().length > 0)) return 0
     return this.#graceMs === 0 || this.records.isEmpty ? Number.POSITIVE_INFINITY : this.#sentMs + IDLE_MS - this.#nowMs
   }
 
@@ -276,7 +283,9 @@ export class ShareSession {
       topics: topicsOf(added, sent),
       forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
     }
-    const response = await this.#send(sent, signal, (connection) => connection.request(ShareFetch, request, { signal }))
+    const response = await this.#send(sent, signal, (connection, limits) =>
+      connection.request(ShareFetch, request, limits),
+    )
     if (response === null) return null
     if (isNew) this.#resume(response)
     this.#known = new Map(now)
@@ -303,7 +312,11 @@ export class ShareSession {
       ]),
     )
     this.records.keepOnly(({ key, offset }) => kept.get(key)?.has(offset) === true, this.#outage.error)
+    // The member may have given up records while the request was in flight. Another session releases them.
+    const keptCount = keptRecords.reduce((count, { offsets }) => count + offsets.length, 0)
+    const { error } = this.#outage
     this.#outage = null
+    if (keptCount > this.records.byPartition().flat().length) this.#endSession(error)
   }
 
   /**
@@ -322,8 +335,8 @@ export class ShareSession {
     const isRenewAck = sent.values().some((all) => all.some(({ type }) => type === 'renew'))
     const request = { ...this.#identity(epoch), isRenewAck, topics: topicsOf([], sent) }
     const versions = isRenewAck ? { versionMin: 2 } : {}
-    const response = await this.#send(sent, signal, (connection) =>
-      connection.request(ShareAcknowledge, request, { ...versions, signal }),
+    const response = await this.#send(sent, signal, (connection, limits) =>
+      connection.request(ShareAcknowledge, request, { ...versions, ...limits }),
     )
     if (response === null) return
     this.#failures = 0
@@ -338,13 +351,17 @@ export class ShareSession {
   async #send<Answer extends { readonly errorCode: number; readonly errorMessage: string | null }>(
     sent: AcknowledgementsByPartition,
     signal: AbortSignal,
-    send: (connection: Connection) => Promise<Answer>,
+    send: (connection: Connection, limits: { signal: AbortSignal; timeoutMs?: number }) => Promise<Answer>,
   ): Promise<Answer | null> {
     const { client, nodeId } = this.#options
+    const hasLease = this.#graceMs > 0 && !this.records.isEmpty
     try {
+      // The outage must begin before the new connection, which may hang for longer than the grace period.
+      if (hasLease && this.#outage === null && client.connections.ready(nodeId, this.#lane) === null)
+        throw new ConnectionClosedError(`The connection to broker ${nodeId} was closed`)
       const connection = await client.connections.to(nodeId, this.#lane, { signal })
       this.#sentMs = this.#nowMs
-      const response = await send(connection)
+      const response = await send(connection, hasLease ? { signal, timeoutMs: SILENCE_MS_MAX } : { signal })
       const error = errorName(response.errorCode)
       if (error !== 'NONE') throw new ProtocolError(error, response.errorMessage ?? undefined)
       this.#confirmedMs = this.#sentMs
@@ -360,18 +377,22 @@ export class ShareSession {
   #failed(sent: readonly Acknowledgement[], error: Error): void {
     const isRenewal = sent.some(({ type }) => type === 'renew')
     if (error instanceof UnsupportedVersionError && isRenewal) return this.records.notRenewable(sent)
-    this.#epoch = 0
+    this.#endSession(error)
     this.#failures++
     this.#options.priorities?.failed(this.#options.nodeId)
     this.#options.onMoved()
-    if (this.#graceMs > 0) {
-      // After a blocked event loop, the last success is old although the connection may just have closed.
-      const endMs = Math.max(this.#confirmedMs + this.#graceMs - GRACE_MARGIN_MS, this.#nowMs + IDLE_MS)
-      this.#outage ??= { error, endMs }
-    }
     if (this.#outage !== null || (error instanceof ProtocolError && SESSION_ERRORS.has(error.error)))
       this.records.retry(sent)
     else this.records.loseAll(error)
+  }
+
+  /** The next request opens a new session, which must confirm the locks in time. */
+  #endSession(error: Error): void {
+    this.#epoch = 0
+    if (this.#graceMs === 0) return
+    // After a blocked event loop, the last success is old although the connection may just have closed.
+    const endMs = Math.max(this.#confirmedMs + this.#graceMs - GRACE_MARGIN_MS, this.#nowMs + IDLE_MS)
+    this.#outage ??= { error, endMs }
   }
 
   #identity(shareSessionEpoch: number) {
