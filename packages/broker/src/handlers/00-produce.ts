@@ -27,7 +27,6 @@ import { freeBuffer } from '@ottla/base'
 import { isAuditTopic, type TopicImage } from '@ottla/metadata'
 import { type ErrorName, errorMessage, errorName, type RequestOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { batchProducerId } from '@ottla/protocol/records'
 import type { InspectedCopy, RequestInspections } from '../partition/leader/batch-inspector.ts'
 import { type BatchRejection, checkProducedRecords, rejectBatch } from '../partition/leader/batch-validation.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
@@ -94,8 +93,6 @@ interface ProduceOperation {
   readonly response: PendingResponse
   /** Resolves when the uploads of diskless topics to the object store have caught up. Null if there is no backlog. */
   whenUploadsCaughtUp: Promise<void> | null
-  /** Set if a batch without idempotence was appended to a stalled partition. Resolves when the stall ends. */
-  stall: Promise<void> | null
 }
 
 /** A batch as the request has it, before any check. */
@@ -134,7 +131,6 @@ export function produce(parts: Parts): ServedApi<typeof Produce> {
       inspections: parts.inspector.begin(context),
       response: new PendingResponse(parts, context),
       whenUploadsCaughtUp: null,
-      stall: null,
     }
     const postponed = produceAll(operation)
     if (postponed.length > 0) return respondAfterPostponed(operation, postponed)
@@ -271,8 +267,6 @@ function append(operation: ProduceOperation, partition: Partition, batch: Checke
   if (result.kind === 'storing') {
     operation.whenUploadsCaughtUp = result.whenWritable ?? operation.whenUploadsCaughtUp
     context.pauseFor(result.throttleMs)
-  } else if (result.kind === 'appended' && acks === -1 && batchProducerId(buffer, at) < 0) {
-    operation.stall ??= partition.leaderRole?.stall ?? null
   }
   waiter.entry = result.kind === 'storing' ? entryWhenStored(waiter, result.result) : entryOf(partition, result)
   return waiter.entry
@@ -283,7 +277,8 @@ function respond({ request, response }: ProduceOperation) {
 }
 
 /** Returns what the connection's next request must wait for, after all batches of this request are appended. */
-function holdOf({ whenUploadsCaughtUp, stall }: ProduceOperation, reply: unknown): Promise<unknown> | null {
+function holdOf({ whenUploadsCaughtUp, response }: ProduceOperation, reply: unknown): Promise<unknown> | null {
+  const { stall } = response
   return stall === null ? whenUploadsCaughtUp : Promise.all([whenUploadsCaughtUp, Promise.race([stall, reply])])
 }
 

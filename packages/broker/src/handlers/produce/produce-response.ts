@@ -45,6 +45,8 @@ const OMITS_LOG_START: ReadonlySet<ErrorName> = new Set([
  */
 export class PendingResponse {
   readonly draft: DraftResponse = { responses: [] }
+  /** Set if a batch without idempotence waits in a stalled partition. Resolves when the stall ends. */
+  stall: Promise<void> | null = null
   readonly #parts: Parts
   readonly #context: RequestContext
   #pendingCount = 0
@@ -166,6 +168,10 @@ export class PendingBatch implements BatchWaiter {
 
   settle(error: Error | null): void {
     this.#response.settle(this, error)
+  }
+
+  stalled(ended: Promise<void>): void {
+    this.#response.stall ??= ended
   }
 }
 

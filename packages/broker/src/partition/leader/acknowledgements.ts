@@ -33,8 +33,9 @@ export class Acknowledgements {
   #uncommitted: OffsetWaiters | null = null
   /** Base offset of the newest batch that this leader has appended. */
   #lastBaseOffset = -1
-  /** Since when producers have waited without an advance of the high watermark. Their timeouts do not reset it. */
+  /** Since when producers have waited for the commit of `#waitingOffset`. Their timeouts do not reset it. */
   #waitingSinceMs: number | null = null
+  #waitingOffset = 0
   #stall: Deferred<void> | null = null
 
   constructor(options: AcknowledgementsOptions) {
@@ -52,17 +53,6 @@ export class Acknowledgements {
   /** Base offset of the first `acks=all` batch that is not fsynced; Infinity if there is none. */
   get firstUnsyncedAcksAll(): number {
     return this.#unsynced.from
-  }
-
-  /**
-   * Null unless the partition is stalled by a follower. The promise resolves when the high watermark advances, or the
-   * waiters fail.
-   */
-  stallAt(highWatermark: number): Promise<void> | null {
-    if (this.#waitingSinceMs === null || (!this.#log.isCaching && this.#log.syncedOffset <= highWatermark)) return null
-    if (this.#clock.monotonicMs() < this.#waitingSinceMs + STALLED_MS) return null
-    this.#stall ??= deferred()
-    return this.#stall.promise
   }
 
   /**
@@ -123,8 +113,20 @@ export class Acknowledgements {
   #awaitCommit({ waiter, timeoutMs }: AckRequest): void {
     if (waiter === undefined) return
     this.#uncommitted ??= new OffsetWaiters({ clock: this.#clock, timers: this.#timers })
-    this.#waitingSinceMs ??= this.#clock.monotonicMs()
     this.#uncommitted.add(waiter, { offset: this.#log.logEndOffset, timeoutMs })
+    if (this.#waitingSinceMs === null) {
+      this.#waitingSinceMs = this.#clock.monotonicMs()
+      this.#waitingOffset = this.#lastBaseOffset
+    } else if (waiter.sent === null && this.#isStalled(this.#waitingSinceMs)) {
+      this.#stall ??= deferred()
+      waiter.stalled?.(this.#stall.promise)
+    }
+  }
+
+  /** A wait for the leader's own disk is no stall, because further batches would then miss its next fsync. */
+  #isStalled(sinceMs: number): boolean {
+    const awaitsFollowers = this.#log.isCaching || this.#log.syncedOffset > this.#waitingOffset
+    return awaitsFollowers && this.#clock.monotonicMs() >= sinceMs + STALLED_MS
   }
 
   /** Called when the leader's `acksOneOffset` may have advanced. */
@@ -140,6 +142,7 @@ export class Acknowledgements {
   /** Called when everything below `offset` is committed. */
   committed(offset: number): void {
     this.#uncommitted?.passed(offset)
+    this.#waitingOffset = offset
     this.#endStall()
   }
 

@@ -265,11 +265,6 @@ export class LeaderRole {
     return this.#epochState.unresponsiveFollowers(this.#ports.clock.monotonicMs())
   }
 
-  /** See `Acknowledgements.stallAt`. */
-  get stall(): Promise<void> | null {
-    return this.#acknowledgements.stallAt(this.#highWatermark.offset)
-  }
-
   /** Whether some records from before the election are not yet known to be committed. */
   get lagsBehindElection(): boolean {
     return this.#highWatermark.offset < this.#epochState.epochStartOffset

@@ -34,6 +34,11 @@ export interface BatchWaiter {
   expect(): void
   /** `error` is null if the batch satisfies its `acks`. */
   settle(error: Error | null): void
+  /**
+   * Called if a batch without idempotence joins others that a follower keeps waiting. `ended` resolves when the high
+   * watermark advances, or the leadership ends.
+   */
+  stalled?(ended: Promise<void>): void
 }
 
 export interface AppendRequest extends AckRequest {
