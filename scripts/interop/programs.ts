@@ -320,10 +320,11 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'hosts',
     path: 'chaos/hosts/run.ts',
-    usage: '[SCENARIO…]',
-    summary: 'Injects host and network failures into a cluster in network namespaces',
-    needs: ['root', 'iproute2', 'iptables', 'etcd', 'kcat', LIBRDKAFKA],
-    duration: '30 to 60 s per scenario',
+    usage: '[SCENARIO…] [--on etcd,postgres,tls]',
+    summary:
+      'Injects host and network failures into a cluster in network namespaces, and compares each single cut with Apache Kafka',
+    needs: ['root', 'iproute2', 'iptables', 'etcd', 'postgresql', 'openssl', 'kcat', LIBRDKAFKA, KAFKA],
+    duration: '30 to 60 s per scenario, and 2 min per cut',
     least: 'records of each client in each partition, before and after the fault',
     isNightly: true,
   },

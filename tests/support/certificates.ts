@@ -1,4 +1,5 @@
 /** Creates test certificates with openssl: a CA, and certificates for 127.0.0.1 that it signs. */
+import { isIP } from 'node:net'
 import { succeed } from './processes.ts'
 import { TempDirectory } from './temp-directory.ts'
 
@@ -30,12 +31,12 @@ export class CertificateAuthority implements Disposable {
   }
 
   /**
-   * Issues a certificate that is valid both for a server at 127.0.0.1 or the given DNS names, and for client
+   * Issues a certificate that is valid both for a server at 127.0.0.1 or the given hosts, and for client
    * authentication.
    */
   async certify(name: string, hosts: readonly string[] = []): Promise<CertifiedKey> {
     const signer = ['-CA', this.cert, '-CAkey', this.key]
-    const names = ['IP:127.0.0.1', ...hosts.map((host) => `DNS:${host}`)]
+    const names = ['IP:127.0.0.1', ...hosts.map((host) => `${isIP(host) ? 'IP' : 'DNS'}:${host}`)]
     const uses = ['basicConstraints=CA:FALSE', `subjectAltName=${names}`, 'extendedKeyUsage=serverAuth,clientAuth']
     return await this.#request(name, [...signer, ...uses.flatMap((use) => ['-addext', use])])
   }

@@ -100,6 +100,8 @@ export interface PostgresOptions {
    * disk. Default: false.
    */
   readonly fsync?: boolean
+  /** A further address to listen on, for brokers on emulated hosts. */
+  readonly bridge?: string
 }
 
 export class PostgresServer implements AsyncDisposable {
@@ -113,12 +115,16 @@ export class PostgresServer implements AsyncDisposable {
     this.#directory = directory
   }
 
-  static async start({ tls, fsync = false }: PostgresOptions = {}): Promise<PostgresServer> {
+  static async start({ tls, fsync = false, bridge }: PostgresOptions = {}): Promise<PostgresServer> {
     template ??= initdb()
     const directory = new TempDirectory('postgres')
     // Copying or removing a thousand files in this process would stall the tests that run beside this one.
     await succeed('cp', ['-R', `${(await template).path}/.`, directory.path])
     appendFileSync(directory.of('postgresql.conf'), `fsync = ${fsync}\n`)
+    if (bridge !== undefined) {
+      appendFileSync(directory.of('postgresql.conf'), `listen_addresses = '127.0.0.1,${bridge}'\n`)
+      appendFileSync(directory.of('pg_hba.conf'), `\nhost all ${ROLE.user} ${bridge}/24 scram-sha-256\n`)
+    }
     if (tls !== undefined) {
       copyFileSync(tls.cert, directory.of('server.crt'))
       copyFileSync(tls.key, directory.of('server.key'))

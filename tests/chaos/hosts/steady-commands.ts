@@ -18,9 +18,9 @@ export type SteadyReport =
 
 /**
  * The interval between the records of a partition: short enough that some records are always in flight, and long enough
- * for a small machine.
+ * for a small machine. The variable STEADY_ROUND_MS replaces it.
  */
-export const ROUND_MS = 20
+export const ROUND_MS = Number(process.env['STEADY_ROUND_MS'] ?? 20)
 /** The maximum number of in-flight records per partition, so that a blocked client stops producing. */
 export const UNDER_WAY_MAX = 200
 
@@ -28,8 +28,8 @@ export interface SteadyArguments {
   readonly bootstrap: string
   readonly topic: string
   readonly partitions: readonly number[]
-  /** The credentials for a cluster with TLS and SASL. */
-  readonly credentials: SteadyCredentials | null
+  /** The credentials for a cluster with TLS, and perhaps SASL. */
+  readonly credentials: SteadyCredentials | Pick<SteadyCredentials, 'ca'> | null
 }
 
 /** A client's credentials, which are stored in a JSON file. */

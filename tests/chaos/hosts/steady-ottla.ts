@@ -9,7 +9,10 @@ import { endOfInput, nextRound, printAcked, printReport, steadyArguments, UNDER_
 
 const { bootstrap, topic, partitions, credentials } = steadyArguments()
 const over = endOfInput()
-const secured = ({ ca, ...sasl }: NonNullable<typeof credentials>) => ({ ssl: { ca }, sasl })
+const secured = ({ ca, ...sasl }: NonNullable<typeof credentials>) => ({
+  ssl: { ca },
+  ...('mechanism' in sasl && { sasl }),
+})
 const client = await openClient({ bootstrap, ...(credentials && secured(credentials)) })
 const failed = (error: unknown): void => printReport({ failed: String(error) })
 read().catch(failed)

@@ -1,14 +1,17 @@
 """Produces to and consumes all partitions of a topic with confluent-kafka (librdkafka), with idempotence and otherwise default
-settings. tests/chaos/hosts/steady-commands.ts describes the arguments and the output."""
+settings. STEADY_IDEMPOTENCE=false restores that default too. tests/chaos/hosts/steady-commands.ts describes the
+arguments and the output."""
 
 import json
+import os
 import sys
 import threading
 import time
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-ROUND_SECONDS = 0.02
+ROUND_SECONDS = int(os.environ.get("STEADY_ROUND_MS", "20")) / 1000
+IS_IDEMPOTENT = os.environ.get("STEADY_IDEMPOTENCE") != "false"
 UNDER_WAY_MAX = 200
 OUTPUT = threading.Lock()
 
@@ -17,8 +20,10 @@ settings = {"bootstrap.servers": bootstrap}
 if len(sys.argv) > 4:
     with open(sys.argv[4], encoding="utf-8") as file:
         login = json.load(file)
-    settings |= {"security.protocol": "sasl_ssl", "ssl.ca.pem": login["ca"], "sasl.mechanism": login["mechanism"]}
-    settings |= {"sasl.username": login["username"], "sasl.password": login["password"]}
+    settings |= {"security.protocol": "ssl", "ssl.ca.pem": login["ca"]}
+    if "mechanism" in login:
+        settings |= {"security.protocol": "sasl_ssl", "sasl.mechanism": login["mechanism"]}
+        settings |= {"sasl.username": login["username"], "sasl.password": login["password"]}
 over = threading.Event()
 next_numbers = [0] * count
 under_way = [0] * count
@@ -62,7 +67,7 @@ def end_of_input():
     over.set()
 
 
-producer = Producer({**settings, "enable.idempotence": True, "acks": "all", "error_cb": failed})
+producer = Producer({**settings, "enable.idempotence": IS_IDEMPOTENT, "acks": "all", "error_cb": failed})
 threading.Thread(target=end_of_input, daemon=True).start()
 threading.Thread(target=read, daemon=True).start()
 while not over.is_set():

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type Harm, worseThanKafka } from './cuts.ts'
 import type { ClientResult } from './result.ts'
 import { SCENARIOS, type Scenario } from './scenarios.ts'
 import { STEADY_KINDS, type SteadyKind } from './steady-client.ts'
@@ -40,4 +41,15 @@ test('with an unresponsive leader, Ottla’s client resumes after the session ti
   assert.equal(gapMsMax(PAUSE, kind('ottla')), 11_000)
   assert.equal(gapMsMax(PAUSE, kind('librdkafka')), 71_000)
   assert.equal(gapMsMax(PAUSE, kind('kafkajs')), Number.POSITIVE_INFINITY)
+})
+
+const KAFKA: Harm = { writePauseMs: 30_000, readPauseMs: 60_000, duplicates: 1, lost: 1, failures: 0 }
+const LIMITS: Harm = { writePauseMs: 45_000, readPauseMs: 50_000, duplicates: 6, lost: 0, failures: 0 }
+
+test('each harm has its limit, and Kafka excuses neither a loss nor a pause for the whole cut', () => {
+  assert.deepEqual(worseThanKafka(LIMITS, KAFKA), [])
+  for (const [name, limit] of Object.entries(LIMITS)) {
+    const found = worseThanKafka({ ...LIMITS, [name]: limit + 1 }, KAFKA).map((text) => text.split(' ')[0])
+    assert.deepEqual(found, [name])
+  }
 })
