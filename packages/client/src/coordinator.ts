@@ -16,6 +16,7 @@ import { abortOf } from './abort.ts'
 import type { Client } from './client.ts'
 import type { BrokerConnection } from './connection.ts'
 import type { Lane } from './connections.ts'
+import { RequestTimeoutError } from './errors.ts'
 import { isLostConnection, isRetriable, retryRequest } from './retry.ts'
 
 export interface CoordinatorCall<A extends AnyApi> {
@@ -52,6 +53,8 @@ export class Coordinator {
   readonly #of: keyof typeof KEY_TYPES
   readonly client: Client
   #nodeId: number | null = null
+  /** Whether a request has timed out since the last lookup. */
+  #hasTimedOut = false
 
   constructor(client: Client, key: string, options: { of?: keyof typeof KEY_TYPES } = {}) {
     this.client = client
@@ -85,6 +88,7 @@ export class Coordinator {
       return response
     } catch (error) {
       if (isRetriable(error) || isLostConnection(error)) this.#nodeId = null
+      if (error instanceof RequestTimeoutError) this.#hasTimedOut = true
       throw error
     }
   }
@@ -136,8 +140,24 @@ export class Coordinator {
     }
   }
 
+  /**
+   * A firewall that has dropped one connection has probably dropped the others too, and a second timeout would outlast
+   * a session. So the lookup after a timeout gets a new connection.
+   */
   async #find(abort: { signal?: AbortSignal }): Promise<number> {
-    const connection = await this.client.connections.any(abort)
+    const { connections } = this.client
+    if (!this.#hasTimedOut) return await this.#findOn(await connections.any(abort), abort)
+    const lane = connections.newLane('reader')
+    try {
+      const nodeId = await this.#findOn(await connections.any({ ...abort, lane }), abort)
+      this.#hasTimedOut = false
+      return nodeId
+    } finally {
+      connections.closeLane(lane)
+    }
+  }
+
+  async #findOn(connection: BrokerConnection, abort: { signal?: AbortSignal }): Promise<number> {
     const bounds = this.#of === 'group' ? {} : { versionMin: KEY_TYPE_VERSION_MIN }
     const isList = connection.versionOf(FindCoordinator, bounds) >= LIST_VERSION_MIN
     const key = isList ? { coordinatorKeys: [this.key] } : { key: this.key }
