@@ -199,7 +199,7 @@ test('a move releases its batches and tries again if a follower does not confirm
   const moved = await MovedLeader.start()
   await using cluster = moved.cluster
   cluster.disk(3).holdSyncs()
-  moved.produce(-1)
+  for (const acks of [-1, 1] as const) moved.produce(acks)
   await cluster.time.run(100)
   await moved.requestMove(SECOND_DIRECTORY)
   await cluster.time.untilTrue(() => moved.eventCount('replica.move-postponed') === 1)

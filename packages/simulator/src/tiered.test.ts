@@ -188,7 +188,8 @@ test('batches that are being uploaded when their broker stops are acknowledged b
 })
 
 test('producers whose uploads outlast the handover of a stopping broker are redirected to a new leader', async () => {
-  assert.deepEqual(await outcomesAtStop({ put: 3000 }), ['NOT_LEADER_OR_FOLLOWER'])
+  assert.deepEqual(await outcomesAtStop({ put: 3000 }), ['NONE'])
+  assert.deepEqual(await outcomesAtStop({ put: 20_000 }), ['NOT_LEADER_OR_FOLLOWER'])
 })
 
 async function outcomesAtStop(latencyMs = {}): Promise<string[]> {
