@@ -5,6 +5,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { Acknowledgements, OffsetWaiters, PromiseWaiter } from './acknowledgements.ts'
 import type { Acks } from './partition-requests.ts'
+import type { SentBatch } from './rejected-batches.ts'
 
 function fixture() {
   const time = new FakeTime()
@@ -300,3 +301,33 @@ test('a queue that has become empty accepts new waiters', () => {
   }
   assert.deepEqual(outcomes, ['5 passed', '6 passed'])
 })
+
+for (const writeCaching of [false, true]) {
+  test(`followers stall a batch without idempotence after 100 ms without a commit${writeCaching ? ', with write caching' : ''}`, async () => {
+    const { parts, log, acknowledgements, request, sync } = await leaderLog(writeCaching)
+    let endedCount = 0
+    const isStalledAfter = async (delayMs: number, sent: SentBatch | null = null): Promise<boolean> => {
+      await parts.time.run(delayMs)
+      let isStalled = false
+      const stalled = (ended: Promise<void>) => {
+        isStalled = true
+        void ended.then(() => endedCount++)
+      }
+      const { waiter, ...rest } = request(-1)
+      acknowledgements.appended({ ...rest, waiter: { ...waiter, sent, stalled } }, parts.append(log, { count: 2 }))
+      return isStalled
+    }
+    assert.deepEqual([await isStalledAfter(0), await isStalledAfter(200)], [false, writeCaching], 'before the fsync')
+    await sync()
+    assert.deepEqual([await isStalledAfter(0), await isStalledAfter(0, {} as SentBatch)], [true, false])
+    assert.deepEqual([await isStalledAfter(5000), endedCount], [true, 0], 'after the timeouts')
+    acknowledgements.committed(6)
+    assert.deepEqual([await isStalledAfter(99), await isStalledAfter(1)], [false, true])
+    assert.equal(endedCount, writeCaching ? 3 : 2)
+    acknowledgements.committed(log.logEndOffset)
+    assert.deepEqual([await isStalledAfter(500), await isStalledAfter(100)], [false, true], 'after a pause')
+    acknowledgements.fail(new Error('deposed'))
+    await parts.time.settle()
+    assert.equal(endedCount, writeCaching ? 5 : 4)
+  })
+}

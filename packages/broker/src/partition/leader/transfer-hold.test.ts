@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { drainForTransfer, TransferHold } from './transfer-hold.ts'
+import { drainForStop, drainForTransfer, TransferHold } from './transfer-hold.ts'
 
 /** A leader in epoch 4, with five uncommitted records. */
 function leader() {
@@ -81,5 +81,63 @@ test('each hold keeps back batches with acks=0 only until the admitted batches a
     await time.run(100)
     assert.deepEqual(holds(), [true, true, false])
     await time.run(30_000)
+  }
+})
+
+/** A stopping broker with a partition that lags, one that is committed, and one that no other broker could lead. */
+function stopping() {
+  const { time, partition: lagging } = leader()
+  const another = () => {
+    const leaderRole = { transferHold: new TransferHold(time), isUnderMinIsr: false }
+    return { ...lagging, log: { ...lagging.log }, leaderRole }
+  }
+  const committed = { ...another(), highWatermark: 10 }
+  const alone = another()
+  const all = [lagging, committed, alone]
+  const startMs = time.monotonicMs()
+  const mayMove = (one: typeof alone) => one !== alone
+  const stop = () =>
+    time.until(
+      drainForStop(all, { timeoutMs: 12_000, mayMove, clock: time, timers: time }).then(
+        () => time.monotonicMs() - startMs,
+      ),
+    )
+  return { time, lagging, committed, stop, held: () => all.map(({ leaderRole }) => leaderRole.transferHold.isActive) }
+}
+
+test('a stop holds batches only once the earlier ones are committed, and then until the controller has asked', async () => {
+  const { time, lagging, committed, stop, held } = stopping()
+  const seen: boolean[][] = []
+  time.after(1999, () => {
+    seen.push(held())
+    lagging.highWatermark = 10
+    committed.log = { logEndOffset: 11, releasedOffset: 11 }
+  })
+  time.after(7999, () => {
+    seen.push(held())
+    committed.highWatermark = 11
+  })
+  assert.equal(await stop(), 8000)
+  for (const delayMs of [2999, 1]) {
+    await time.run(delayMs)
+    seen.push(held())
+  }
+  committed.leaderRole.transferHold.begin(1000)
+  assert.deepEqual(
+    [...seen, held()].map((one) => one.map(Number).join('')),
+    ['000', '110', '110', '000', '010'],
+  )
+})
+
+test('a stop gives up at its timeout without a hold', async () => {
+  const { stop, held } = stopping()
+  assert.deepEqual([await stop(), held()], [12_000, [false, false, false]])
+})
+
+test('a stop does not wait for a partition that can commit nothing, or that has another leader', async () => {
+  for (const change of [{ isUnderMinIsr: true }, null]) {
+    const { time, lagging, stop } = stopping()
+    time.after(99, () => Object.assign(lagging, { leaderRole: change && { ...lagging.leaderRole, ...change } }))
+    assert.equal(await stop(), 100)
   }
 })
