@@ -4,6 +4,7 @@
  * broker. The clusters serve all cuts in turn.
  */
 import assert from 'node:assert/strict'
+import { errorMessageOf } from '@ottla/base'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
@@ -64,10 +65,19 @@ export class CutTrials implements AsyncDisposable {
   async check(cut: Cut): Promise<string> {
     this.#stage ??= this.#start()
     const stage = await this.#stage
+    const earlier = new Set(logLinesOf(stage))
+    try {
+      return await this.#compare(stage, cut)
+    } catch (error) {
+      const lines = logLinesOf(stage).filter((line) => !earlier.has(line) && !line.includes('"request.rejected"'))
+      throw new Error([errorMessageOf(error), ...lines].join('\n'), { cause: error })
+    }
+  }
+
+  async #compare(stage: Stage, cut: Cut): Promise<string> {
     await using stack = new AsyncDisposableStack()
     const loads = await startLoads(stage, { prefix: `cut-${++this.#count}`, stack })
     await untilFlowing(loads, 0)
-    const logsBefore = stage.clusters.map(({ logs }) => new Set(logs?.().split('\n')))
     const period = await cutAndHeal(stage, { cut, loads })
     await Promise.all(loads.map(({ steady }) => steady.finish()))
     const results = await Promise.all(loads.map(async (load) => ({ ...load, harm: await harmOf(load, period) })))
@@ -80,11 +90,7 @@ export class CutTrials implements AsyncDisposable {
       const texts = worseThanKafka(harm, kafka.harm)
       return texts.map((text) => [`${cluster.name}, ${steady.kind.name}: ${text}`, ...steady.failures.slice(0, 1)])
     })
-    const logs = stage.clusters.flatMap(({ name, logs }, index) => {
-      const lines = (logs?.().split('\n') ?? []).filter((line) => !logsBefore[index]!.has(line))
-      return lines.filter((line) => !line.includes('"request.rejected"')).map((line) => `${name} ${line}`)
-    })
-    assert.ok(worse.length === 0, [...worse.flat(), table, ...logs].join('\n'))
+    assert.ok(worse.length === 0, [...worse.flat(), table].join('\n'))
     return table
   }
 
@@ -110,6 +116,10 @@ export class CutTrials implements AsyncDisposable {
     }
     return { hosts, directory, clusters, kinds }
   }
+}
+
+function logLinesOf({ clusters }: Stage): string[] {
+  return clusters.flatMap(({ name, logs }) => (logs?.().split('\n') ?? []).map((line) => `${name} ${line}`))
 }
 
 async function kindsIn(directory: TempDirectory): Promise<SteadyKind[]> {
