@@ -77,7 +77,6 @@ export class CutTrials implements AsyncDisposable {
   async #compare(stage: Stage, cut: Cut): Promise<string> {
     await using stack = new AsyncDisposableStack()
     const loads = await startLoads(stage, { prefix: `cut-${++this.#count}`, stack })
-    await untilFlowing(loads, 0)
     const period = await cutAndHeal(stage, { cut, loads })
     await Promise.all(loads.map(({ steady }) => steady.finish()))
     const results = await Promise.all(loads.map(async (load) => ({ ...load, harm: await harmOf(load, period) })))
@@ -144,6 +143,8 @@ async function startLoads(stage: Stage, { prefix, stack }: { prefix: string; sta
       const steady = stack.use(new SteadyClient(kind, { bootstrap, topic, partitions: IDS.length, ...secured }))
       loads.push({ cluster, steady })
     }
+    // On a busy machine, Java's first TLS handshake would time out if all clients started together.
+    await untilFlowing(loads, 0)
   }
   return loads
 }
