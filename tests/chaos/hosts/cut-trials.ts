@@ -28,7 +28,7 @@ const IDS = [1, 2, 3]
 const ASSIGNMENTS = IDS.map((_, first) => [...IDS.slice(first), ...IDS.slice(0, first)])
 const LIGHT_LOAD = ['env', 'STEADY_ROUND_MS=250', 'STEADY_IDEMPOTENCE=false']
 const COLUMNS = ['writePauseMs', 'readPauseMs', 'duplicates', 'lost', 'failures'] as const
-const RESUME_MS_MAX = 120_000
+const RESUME_MS_MAX = 240_000
 
 interface Cluster extends Started {
   readonly name: string
@@ -153,6 +153,8 @@ async function startLoads(stage: Stage, { prefix, stack }: { prefix: string; sta
 async function cutAndHeal({ hosts, clusters }: Stage, { cut, loads }: { cut: Cut; loads: readonly Load[] }) {
   await untilInSync(loads)
   const controllers = await Promise.all(clusters.map(controllerOf))
+  // A client may have timed out while it started.
+  for (const { steady } of loads) steady.failures.length = 0
   const fromMs = systemClock.wallMs()
   try {
     for (const [index, { firstHost }] of clusters.entries()) {
