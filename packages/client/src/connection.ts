@@ -40,7 +40,7 @@ import type { AnySasl } from './sasl.ts'
 export type { BrokerConnectionOptions, RequestOptions } from './connection-options.ts'
 
 const CONNECT_TIMEOUT_MS = 10_000
-const REQUEST_TIMEOUT_MS = 30_000
+export const REQUEST_TIMEOUT_MS = 30_000
 const IN_FLIGHT_MAX = 100
 const WAITING_MAX = 10_000
 const FRAME_BYTES_MAX = 256 * 1024 * 1024

@@ -14,7 +14,7 @@ import type { Caller } from './api-versions.ts'
 import { type Address, addressText, parseBootstrap } from './bootstrap.ts'
 import { BrokerEndpoint } from './broker-endpoint.ts'
 import type { ClientEvents } from './client-events.ts'
-import { BrokerConnection } from './connection.ts'
+import { BrokerConnection, REQUEST_TIMEOUT_MS } from './connection.ts'
 import { AuthenticationError, BrokersUnreachableError, DisposedError } from './errors.ts'
 import type { FrameMemory } from './frame-reader.ts'
 import type { RequestReport } from './request-reports.ts'
@@ -89,6 +89,10 @@ export class Connections {
 
   get brokers(): ReadonlyMap<number, Broker> {
     return this.#brokers
+  }
+
+  get requestTimeoutMs(): number {
+    return this.#options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS
   }
 
   get isDisposed(): boolean {

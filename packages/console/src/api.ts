@@ -237,6 +237,11 @@ export interface Resend {
   readonly to?: string
   /** Whether to include the records that were already resent. */
   readonly again?: boolean
+  /**
+   * Who receives dead letters that Ottla 3 has not written: `group` if their group now runs it, or `all` readers of
+   * their topic. By default, such a resend is rejected with 409 if that topic has other readers.
+   */
+  readonly reach?: 'group' | 'all'
   /** The `cursor` of the previous step, or the `start` of a plan's first step. */
   readonly cursor?: string
 }
@@ -251,6 +256,8 @@ export interface ResendStep {
   readonly alreadySent: number
   /** The matches that are no dead letters, if there is no target topic. */
   readonly withoutOrigin: number
+  /** The dead letters whose original partition no longer exists. */
+  readonly withoutTarget: number
   /** The matches of aborted and open transactions, and masked ones that would reach another topic. */
   readonly leftOut: number
   /** The cursors before and after this step. Null if nothing is left. */
@@ -264,12 +271,14 @@ export interface NewRecord {
   readonly key: Bytes
   readonly value: Bytes
   readonly headers?: readonly { readonly name: string; readonly value: Bytes }[]
-  /** The parts whose text is JSON, to encode with a schema. */
+  /** The parts whose text is JSON that must be encoded with a schema. Default: those that have a subject. */
   readonly encode?: readonly ('key' | 'value')[]
-  /** The schemas of those parts. Default: the latest schema of `TOPIC-key` or `TOPIC-value`. */
+  /** The parts that are stored as they are, although they have a subject. */
+  readonly raw?: readonly ('key' | 'value')[]
+  /** The schemas of the parts in `encode`. Default: the latest schema of `TOPIC-key` or `TOPIC-value`. */
   readonly keySchema?: SchemaChoice
   readonly valueSchema?: SchemaChoice
-  /** Whether the JSON is that of Protobuf's libraries, in which bytes are base64 and not text. */
+  /** Whether the JSON is that of Protobuf's libraries, in which bytes are base64. */
   readonly protobufJson?: boolean
   /**
    * The dead letter that this record corrects. It then counts as resent, and needs the permissions of a resend. If it
@@ -286,11 +295,13 @@ export interface SchemaChoice {
   readonly version?: number
   readonly id?: number
   readonly guid?: string
-  /** The Protobuf message. Default: the first. */
+  /** The Protobuf message. Default: the first, if no other fits. */
   readonly message?: string
 }
 
 export interface RecordPlace {
+  /** The replay topic of its group, if a corrected dead letter has gone there. */
+  readonly topic?: string
   readonly partition: number
   readonly offset: number
 }

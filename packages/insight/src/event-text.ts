@@ -2,7 +2,7 @@
  * Puts into English what has happened to a group or a transactional id, for the command line and the console's pages.
  * The texts contain what clients have sent, unescaped.
  */
-import type { BlockingTransaction, RecentEvent } from './views.ts'
+import type { BlockingTransaction, RecentEvent, RemovalLoop } from './views.ts'
 
 /** Formats a duration. */
 type Span = (ms: number) => string
@@ -66,6 +66,14 @@ export function eventText(event: RecentEvent, { language, span }: { language: Ev
 function settingText(ms: number, span: Span): string {
   if (ms % 1_000 !== 0) return `${ms} ms`
   return ms > 60_000 && ms % 60_000 !== 0 ? `${ms / 1_000} s` : span(ms)
+}
+
+export function loopRecordsText({ records }: RemovalLoop): string {
+  return records.map(({ topic, partition, offset }) => `offset ${offset} of ${topic}-${partition}`).join(', or ')
+}
+
+export function loopAdvice({ skip }: RemovalLoop): string {
+  return `Their logs and the group's events give the cause. If it is the record, stop them, and skip it: ${skip}`
 }
 
 /** Returns each advice once, that of the most recent event first. */
@@ -133,7 +141,8 @@ export const ENGLISH_EVENTS: EventLanguage = {
       `${words.who} ${was(words)} removed: no rejoin or revocation within the poll interval (rebalance timeout) of ${words.timeout}.`,
     'sync-timed-out': (words) =>
       `${words.who} ${was(words)} removed: no assignment was fetched within ${words.timeout}.`,
-    'removal-loop': ({ who }) => `${who} was removed again and again, and the group committed nothing new in between.`,
+    'removal-loop': ({ who }) =>
+      `${who} left or was removed again and again, and the group committed nothing new in between.`,
     'subscription-changed': ({ who, places }) =>
       `${who} changed the subscription${places && `, adding or dropping ${places}`}.`,
     'topics-changed': ({ places }) =>

@@ -146,6 +146,26 @@ export interface ProblemValues {
   readonly transaction?: string
   /** The client id of a member that is removed again and again. */
   readonly removed?: string
+  /** The records that such a group does not get past, as `TOPIC-PARTITION@OFFSET`, and the command that skips one. */
+  readonly records?: string
+  readonly skip?: string
+}
+
+/** A record that a group does not get past. */
+export interface LoopRecord {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface RemovalLoop {
+  /** The last member that has left or was removed. */
+  readonly clientId: string
+  readonly lastMs: number
+  /** The record that this member has named, or else the first waiting record of up to three partitions. */
+  readonly records: readonly LoopRecord[]
+  /** The command that skips the record. It has placeholders if there are several. */
+  readonly skip: string
 }
 
 /** The rates per second over the last few seconds. A rate is null until it has been measured. */
@@ -319,6 +339,8 @@ export interface Content {
    * values may be masked.
    */
   readonly original?: string
+  /** Beside `original`: the JSON to edit, if `text` omits something that is stored, such as a decimal's precision. */
+  readonly exact?: string
   /** Whether the content has masked values, in which case the record cannot be resent as shown. */
   readonly masked?: boolean
   /** Why the content is shown as hex although another format was expected, or is not shown at all. */
@@ -411,8 +433,8 @@ export interface GroupSummary {
   readonly unassigned?: readonly string[]
   /** The oldest open transaction at which the group waits. Absent if there is none. */
   readonly blockedBy?: BlockingTransaction
-  /** Set while members are removed again and again, and the group makes no progress. It names the last of them. */
-  readonly removalLoop?: { readonly clientId: string; readonly lastMs: number }
+  /** Set while members crash or time out again and again, and the group makes no progress. */
+  readonly removalLoop?: RemovalLoop
   /** Set for an hour after a share group has dropped a record at its delivery limit. */
   readonly dropped?: DroppedRecords
 }

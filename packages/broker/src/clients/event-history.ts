@@ -25,7 +25,7 @@ const MESSAGES = {
   'group.rebalance-timed-out':
     'A member was removed, because it did not rejoin or revoke its partitions within its rebalance timeout (max.poll.interval.ms)',
   'group.sync-timed-out': 'A member was removed, because it did not fetch its assignment within its rebalance timeout',
-  'group.removal-loop': 'Members are removed again and again, and the group commits no new offset in between',
+  'group.removal-loop': 'Members leave or are removed again and again, and the group commits nothing new in between',
   'group.subscription-changed': 'A member has changed its subscription',
   'group.topics-changed': 'The group rebalances, because one of its topics was created or deleted, or has grown',
   'group.join-rejected': 'A client cannot join the group',

@@ -90,14 +90,14 @@ test(
       await member.commit()
     }
     assert.deepEqual((await explain()).sort(), [
-      '1 ottla-client (client) was removed again and again, and the group committed nothing new in between.',
+      '1 ottla-client (client) left or was removed again and again, and the group committed nothing new in between.',
       '3 A commit of ottla-client (client) was rejected, because it was no longer a member. Its records are read again.',
       '3 ottla-client (client) joined.',
       '3 ottla-client (client) was removed: no heartbeat for 6 s. It held a:0, a:1.',
       'A member without heartbeats has ended or is blocked, or one record takes longer than its session timeout.',
     ])
     const problem =
-      'group-removal-loop: Members of group "g", such as ottla-client, are removed again and again, and it makes no progress.'
+      'group-removal-loop: Members of group "g", such as ottla-client, crash or time out again and again, and it does not get past offset 0 of a-0, or offset 0 of a-1.'
     assert.deepEqual(await judge(), [problem])
     const member = await silentMember()
     assert.deepEqual(await judge(), [problem])

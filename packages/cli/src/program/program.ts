@@ -271,6 +271,12 @@ function addProduce(program: Command, run: Runner): void {
   brokerCommand(program, 'produce <topic>', 'write each line of standard input, or of a file, to a topic as a record')
     .option('-f, --file <path>', 'read this file instead of standard input')
     .option('--whole', 'send the whole input as one record, instead of each line')
+    .addOption(
+      new Option(
+        '--split-json',
+        'the input is a JSON array, or JSON values that span lines; each item or value counts as a line',
+      ).conflicts(['whole', 'csv', 'keySeparator', 'keyDelimiter']),
+    )
     .option('-k, --key-separator <text>', 'the text between key and value in a line; a line without it has no key')
     .option('-K, --key-delimiter <text>', 'alias of --key-separator, as in kcat')
     .on('option:key-delimiter', function (this: Command, text) {
@@ -308,13 +314,13 @@ function addProduce(program: Command, run: Runner): void {
       "values are JSON; encode them with this schema: latest, an id, SUBJECT[@VERSION], or none (default: the topic's latest, if it has one)",
     )
     .option('--key-schema <schema>', 'like --schema, but for keys')
-    .option('--message <name>', 'Protobuf message type of the values (default: the first in the schema)')
+    .option('--message <name>', 'Protobuf message type of the values (default: the first, if no other fits)')
     .option('--key-message <name>', 'like --message, but for keys')
-    .option('--protobuf-json', "the JSON is that of Protobuf's libraries, in which bytes are base64 and not text")
+    .option('--protobuf-json', "the JSON is that of Protobuf's libraries, in which bytes are base64")
     .addOption(
       new Option(
         '--bytes <form>',
-        'with a schema: how bytes fields are written; escaped is the form of ottla sql (default: like 0x01ff, or as text that has no other reading)',
+        'with a schema: how bytes fields are written; raw is text, and escaped the form of ottla sql (default: like 0x01ff)',
       ).choices(['raw', 'hex', 'base64', 'escaped', 'octal']),
     )
     .addOption(registryOption())
@@ -528,10 +534,17 @@ function addGroup(program: Command, run: Runner): void {
   brokerCommand(
     group,
     'replay-dead-letters <group>',
-    "send a group's dead letters back to the partitions that they came from",
+    "deliver a group's dead letters to it again, and to no other group",
   )
     .requiredOption('-t, --topic <topic>', 'the dead-letter topic')
     .option('-n, --count <count>', 'maximum number of dead letters to replay', wholeUpTo(Number.MAX_SAFE_INTEGER, 1))
+    .addOption(
+      new Option(
+        '--reach <readers>',
+        "for dead letters that Ottla 3 has not written: 'group' if it now runs Ottla 3, or 'all' to send them to every reader of their topic",
+      ).choices(['group', 'all']),
+    )
+    .option('--to <topic>', 'send the records to this topic instead, by key')
     .option('--delete-replayed', "then delete the replayed dead letters, up to each partition's first other record")
     .option('--dry-run', 'show what would be replayed, and send nothing')
     .option('--json', 'print JSON')

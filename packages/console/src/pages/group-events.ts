@@ -63,7 +63,7 @@ export function Obstacles({ group: { unassigned, blockedBy, removalLoop } }: { g
   const texts = [
     unassigned && t.events.unassigned(unassigned.join(t.clients.comma)),
     blockedBy && t.events.blocked(blockedBy, { nowMs: nowMs(), span: (ms) => format.span(ms) }),
-    removalLoop && t.events.removalLoop(removalLoop.clientId),
+    removalLoop && t.events.removalLoop(removalLoop),
   ]
   return h(
     'div',

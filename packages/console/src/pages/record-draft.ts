@@ -83,7 +83,7 @@ export function partOf(draft: PartDraft, source: PartSource, sample: string): Pa
 }
 
 /** A content that was decoded is its JSON, or its bytes in hex. */
-function textIn(form: Form, content: Content & { readonly exact?: string }): string {
+function textIn(form: Form, content: Content): string {
   if (form === 'hex' || content.original === undefined) return draftOf(content).text
   return content.scalar === 'string' ? JSON.stringify(content.text) : (content.exact ?? content.text)
 }

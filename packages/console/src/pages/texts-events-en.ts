@@ -1,5 +1,6 @@
 /** The English texts of a group's events. The sentences are those of the command line. */
-import { blockedText, ENGLISH_EVENTS } from '@ottla/insight/event-text'
+import { blockedText, ENGLISH_EVENTS, loopAdvice, loopRecordsText } from '@ottla/insight/event-text'
+import type { RemovalLoop } from '@ottla/insight/views'
 
 export const englishEvents = {
   title: 'Recent events',
@@ -12,6 +13,6 @@ export const englishEvents = {
   blocked: blockedText,
   unassigned: (topics: string) =>
     `Not assigned to its subscribers: ${topics}. If the members subscribe to different topics, give each application its own group.`,
-  removalLoop: (clientId: string) =>
-    `Members such as ${clientId} are removed again and again, and the group makes no progress. Its events give the cause.`,
+  removalLoop: (loop: RemovalLoop) =>
+    `Members such as ${loop.clientId} crash or time out again and again, and the group does not get past ${loopRecordsText(loop)}. ${loopAdvice(loop)}`,
 }

@@ -33,7 +33,7 @@ export const chineseEvents: typeof englishEvents = {
       'session-expired': ({ who, timeout }) => `${who} 被移除：${timeout}内没有心跳。`,
       'rebalance-timed-out': ({ who, timeout }) => `${who} 被移除：未在 poll 间隔（${timeout}）内重新加入或交出分区。`,
       'sync-timed-out': ({ who, timeout }) => `${who} 被移除：未在 ${timeout}内获取分配结果。`,
-      'removal-loop': ({ who }) => `${who} 反复被移除，其间消费组没有提交新的 offset。`,
+      'removal-loop': ({ who }) => `${who} 反复离开或被移除，其间消费组没有提交新的 offset。`,
       'subscription-changed': ({ who, places }) => `${who} 修改了订阅${places && `，增加或去掉了 ${places}`}。`,
       'topics-changed': ({ places }) => `主题被创建、删除或增加了分区，触发了再均衡${places && `：${places}`}。`,
       'join-rejected': ({ who, event }) => `${who} 无法加入：${event.error}。`,
@@ -71,5 +71,6 @@ export const chineseEvents: typeof englishEvents = {
   blocked: ({ topic, partition, offset, transactionalId, producerId, startMs, timeoutMs }, { nowMs, span }) =>
     `使用 read_committed 时，${topic}:${partition} 只能读到 offset ${offset}：${timeoutMs === null ? `生产者 ${producerId} 的事务尚未结束` : `事务 ${transactionalId} 已持续 ${span(nowMs - startMs)}，将在 ${span(Math.max(0, startMs + timeoutMs - nowMs))}后超时`}。`,
   unassigned: (topics) => `未分配给订阅者：${topics}。如果成员订阅了不同的主题，请让每个应用使用自己的消费组。`,
-  removalLoop: (clientId) => `${clientId} 等成员反复被移除，消费组没有进展。原因见它的事件。`,
+  removalLoop: ({ clientId, records, skip }) =>
+    `${clientId} 等成员反复崩溃或超时，消费组无法越过 ${records.map(({ topic, partition, offset }) => `${topic}-${partition} 的 offset ${offset}`).join(' 或 ')}。原因见它们的日志和消费组的事件。如果原因是这条消息，请停止它们，然后跳过它：${skip}`,
 }

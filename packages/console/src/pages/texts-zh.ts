@@ -165,7 +165,7 @@ export const chinese: Texts = {
       message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
       advice: task === 'link' ? '请运行 ottla link describe。' : '请查看该 broker 的日志。',
     }),
-    'group-stuck': ({ group, topic, unsubscribed, unassigned, transaction, removed }) => {
+    'group-stuck': ({ group, topic, unsubscribed, unassigned, transaction, removed, records, skip }) => {
       if (unassigned)
         return {
           message: `消费组“${group}”订阅了主题“${topic}”，但它未分配给订阅者。`,
@@ -178,8 +178,8 @@ export const chinese: Texts = {
         }
       if (removed !== undefined)
         return {
-          message: `消费组“${group}”的成员（如 ${removed}）反复被移除，消费组没有进展。`,
-          advice: '请运行 ottla group describe，查看它们超过了哪个超时。',
+          message: `消费组“${group}”的成员（如 ${removed}）反复崩溃或超时，消费组无法越过 ${records}。`,
+          advice: `原因见它们的日志和消费组的事件。如果原因是这条消息，请停止它们，然后跳过它：${skip}`,
         }
       return unsubscribed
         ? {

@@ -34,7 +34,7 @@ const PROBLEMS: [group: Partial<GroupSummary>, problem: string | null][] = [
   [{ lagSeconds: 901, protocol: 'share', stuck }, 'warning group-stuck'],
   [{ lagSeconds: 0, verdict: 'ahead' }, 'warning group-ahead'],
   [{ unassigned: ['t'] }, 'warning group-unassigned'],
-  [{ removalLoop: { clientId: 'a', lastMs: 0 } }, 'warning group-removal-loop'],
+  [{ removalLoop: { clientId: 'a', lastMs: 0, records: [], skip: '' } }, 'warning group-removal-loop'],
   [{ ...blocked(300_000), unknownPartitions: 1 }, null],
   [{ ...blocked(300_001), unknownPartitions: 1 }, 'warning group-blocked'],
   [{ ...blocked(300_001), unknownPartitions: 1, members: 0 }, null],

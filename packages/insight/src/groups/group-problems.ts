@@ -5,6 +5,7 @@
 import { listed } from '@ottla/base'
 import type { GroupDescription } from '@ottla/client/admin'
 import { isProgressGroup } from '@ottla/client/resend'
+import { loopAdvice, loopRecordsText } from '../event-text.ts'
 import type { BlockingTransaction, GroupProblem, GroupProblemCode, GroupSummary } from '../views.ts'
 import { droppedProblem } from './dropped-records.ts'
 import type { PartitionLag } from './group-lag.ts'
@@ -133,9 +134,14 @@ function* obstacleProblems(group: GroupSummary, nowMs: number): Generator<GroupP
     yield {
       ...shared,
       kind: 'group-removal-loop',
-      message: `Members of group "${name}", such as ${removalLoop.clientId}, are removed again and again, and it makes no progress.`,
-      advice: 'For the timeout that they exceed, run: ottla group describe',
-      values: { ...values, removed: removalLoop.clientId },
+      message: `Members of group "${name}", such as ${removalLoop.clientId}, crash or time out again and again, and it does not get past ${loopRecordsText(removalLoop)}.`,
+      advice: loopAdvice(removalLoop),
+      values: {
+        ...values,
+        removed: removalLoop.clientId,
+        records: removalLoop.records.map(({ topic, partition, offset }) => `${topic}-${partition}@${offset}`).join(' '),
+        skip: removalLoop.skip,
+      },
     }
   // A partition without a commit has no lag, and so is never stuck. Only a coordinator knows a transaction's age.
   const isUnjudged = group.unknownPartitions !== undefined && group.members !== 0 && group.stuck === undefined
@@ -194,7 +200,7 @@ function* offsetProblems({ name, expired = [], unsubscribed = [], dropped }: Gro
 }
 
 function problemOf(
-  { name, protocol, verdict, members, lagSeconds, keepsUp = false, stuck = [], blockedBy }: GroupSummary,
+  { name, protocol, verdict, members, lagSeconds, keepsUp = false, stuck = [], blockedBy, removalLoop }: GroupSummary,
   nowMs: number,
 ): GroupProblem | null {
   const seconds = lagSeconds ?? 0
@@ -224,8 +230,9 @@ function problemOf(
   }
   if (stuck.length > 0) {
     const { topic, partition } = stuck[0]!
+    // Between two crashes, a group has no members. Deleting it would discard its offsets.
     const advice =
-      members === 0
+      members === 0 && removalLoop === undefined
         ? 'It has no members. Start its application, or delete the group if it is no longer needed.'
         : "Check its consumers' logs for a record that keeps failing, and run: ottla group describe"
     return problem(

@@ -76,7 +76,7 @@ type Decoded = Pick<Content, 'as' | 'text' | 'scalar' | 'schemaId'> & {
   readonly otherNames?: OtherNames | undefined
 }
 
-type Details = Pick<Content, 'schemaId' | 'schemaGuid' | 'message'> & { readonly exact?: string }
+type Details = Pick<Content, 'schemaId' | 'schemaGuid' | 'message' | 'exact'>
 
 type Undecoded = Unreadable & { readonly schemaId?: number }
 

@@ -532,8 +532,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/group/stale-requests.ts',
-        from: 'wouldUndo && rejectOnce(known.rejected, connectionId)',
-        to: 'false',
+        from: 'undoing !== null && rejectOnce',
+        to: 'false && rejectOnce',
       },
     ],
   },

@@ -46,6 +46,7 @@ const LEAVE_GROUP_MEMBER_EPOCH = -1
 const LEAVE_GROUP_STATIC_MEMBER_EPOCH = -2
 /** The heartbeat interval that applies until the coordinator specifies an interval, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
+const HEARTBEAT_TIMEOUT_MS_MIN = 2_000
 /** The first version of ConsumerGroupHeartbeat that supports a subscription pattern. */
 const PATTERN_VERSION_MIN = 1
 
@@ -156,6 +157,7 @@ export class ConsumerMembership implements Membership {
         request: stamped,
         codes: ({ errorCode }) => [errorCode],
         lane,
+        ...this.#heartbeatTimeout(),
         ...('pattern' in subscription ? { versionMin: PATTERN_VERSION_MIN } : {}),
         signal: this.#signal,
       })
@@ -176,6 +178,14 @@ export class ConsumerMembership implements Membership {
     this.#renew(this.#sessionTimeout.of(response, { onChanged: this.#renew, signal: this.#signal }))
     if (!this.#hasJoined) this.#onJoined()
     if (response.assignment !== null) await this.#take(response.assignment)
+  }
+
+  /** Leaves enough time to replace a silent connection before the session expires. */
+  #heartbeatTimeout(): { timeoutMs?: number } {
+    const { durationMs } = this.#options.session
+    if (durationMs === 0) return {}
+    const halfMs = Math.max((durationMs - this.#intervalMs) / 2, HEARTBEAT_TIMEOUT_MS_MIN)
+    return { timeoutMs: Math.min(halfMs, this.#options.client.connections.requestTimeoutMs) }
   }
 
   #onJoined(): void {
