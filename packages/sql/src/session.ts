@@ -8,11 +8,13 @@ import { listTopics } from '@ottla/client/admin'
 import type { Shape } from './columns/shape.ts'
 import { Database } from './database.ts'
 import { PrivateDirectory } from './files.ts'
+import type { Uses } from './query/comparisons.ts'
 import { identifier, literal, withTextCasts } from './query/sql-text.ts'
+import type { Path } from './query/syntax-tree.ts'
 import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
 import { checkTextOrder, type ReadText, TextOrderError } from './text-order.ts'
-import type { TextField } from './text-types.ts'
+import { needsText, type TextField } from './text-types.ts'
 import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
   heldBackNotices,
@@ -56,6 +58,7 @@ interface Execution {
   /** The statement's text, to which a later attempt may add casts. */
   readonly sql: string
   readonly isExport: boolean
+  readonly usesOf: (field: string) => Uses
   readonly signal: AbortSignal
 }
 
@@ -66,6 +69,7 @@ interface Bound {
   readonly isPartial: boolean
   /** The fields of JSON strings that are read as times or numbers. */
   readonly typed: Texts['typed']
+  readonly untyped: readonly ReadText[]
 }
 
 const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
@@ -75,6 +79,9 @@ const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
 const MISSING_ADVICE = 'To run the query without these records, add --allow-missing'
 const USER_TABLES = `select lower(table_name), lower(table_schema) from information_schema.tables
   where table_catalog in ('memory', 'temp')`
+const USER_TEXTS = `select table_catalog, table_schema, table_name, column_name, data_type
+  from information_schema.columns join information_schema.tables using (table_catalog, table_schema, table_name)
+  where table_type <> 'VIEW' and data_type in ('VARCHAR', 'JSON')`
 
 export class SqlSession implements Disposable {
   readonly #options: SessionOptions
@@ -84,6 +91,8 @@ export class SqlSession implements Disposable {
   readonly #tables: TopicTables
   /** The statements that created the user's views and macros, which may read topics. */
   readonly #definitions = new Map<string, Statement>()
+  /** The names, in lower case, under which the user's tables may have a topic's numbers or times as text. */
+  readonly #copiedNames = new Set<string>()
 
   /** Throws MissingModuleError unless DuckDB is installed. */
   static checkInstallation(): void {
@@ -124,6 +133,9 @@ export class SqlSession implements Disposable {
         if (!states.has(topic)) states.set(topic, await this.#tables.stateOf(topic, { signal }))
       }
       const narrows = this.#options.narrows && !this.#usesDefinitions(statement)
+      const usesOf = await statement.uses(this.#withDefinitions(statement))
+      const copied = await this.#copiedTexts(statement)
+      await checkTextOrder(copied, { database: this.#database, usesOf, signal })
       const isTyped = () => true
       const execution = {
         statement,
@@ -134,9 +146,11 @@ export class SqlSession implements Disposable {
         narrows,
         isTyped,
         isExport,
+        usesOf,
         signal,
       }
       const outcome = await (states.size === 0 ? this.#execute(execution) : this.#executeOnTopics(execution))
+      this.#noteCopies(copied, execution)
       if (statement.definedName !== null) this.#definitions.set(statement.definedName, statement)
       return outcome ?? (await QueryResult.open(this.#database))
     } catch (error) {
@@ -144,14 +158,36 @@ export class SqlSession implements Disposable {
     }
   }
 
+  #noteCopies(fields: readonly ReadText[], { statement, usesOf }: Execution): void {
+    if (statement.isCopy)
+      for (const { name } of fields) for (const one of usesOf(name).names) this.#copiedNames.add(one)
+  }
+
+  /** The columns that the statement's own tables have from a topic's text. */
+  async #copiedTexts(statement: Statement): Promise<ReadText[]> {
+    if (this.#copiedNames.size === 0 || !statement.readsRows) return []
+    const tables = new Set((await this.#tablesOf(statement)).map((path) => path.at(-1)!.toLowerCase()))
+    return (await this.#database.rows(USER_TEXTS)).flatMap((row) => {
+      const [catalog = '', schema = '', table = '', name = '', type] = row.map(String)
+      if (!tables.has(table.toLowerCase()) || !this.#copiedNames.has(name.toLowerCase())) return []
+      const [path, from] = [identifier(name), [catalog, schema, table].map(identifier).join('.')]
+      return { name, path, topic: table, values: `select ${path}${type === 'JSON' ? `->>'$'` : ''} as v from ${from}` }
+    })
+  }
+
+  /** Includes the tables that the statement reads through views and macros. */
+  async #tablesOf(statement: Statement): Promise<Path[]> {
+    return (await Array.fromAsync(this.#withDefinitions(statement), (one) => one.tables())).flat()
+  }
+
   /** The body of a view or macro is not analyzed, so it may do anything with any row of the same topic. */
   #usesDefinitions({ tokens }: Statement): boolean {
     return tokens.some(({ text }) => this.#definitions.has(text.toLowerCase()))
   }
 
-  /** Includes the tables that the statement reads through views and macros. The user's own tables shadow topics. */
+  /** The user's own tables shadow topics. */
   async #resolve(statement: Statement, topics: readonly string[]): Promise<TopicReference[]> {
-    const all = (await Array.fromAsync(this.#withDefinitions(statement), (one) => one.tables())).flat()
+    const all = await this.#tablesOf(statement)
     const own = await this.#database.rows(USER_TABLES)
     const hidden = new Set(own.flatMap(([name, schema]) => [`${schema}.${name}`, schema === 'main' ? name : null]))
     return all.flatMap((path) => (hidden.has(path.join('.').toLowerCase()) ? [] : (resolveTopic(path, topics) ?? [])))
@@ -204,6 +240,7 @@ export class SqlSession implements Disposable {
       }
       const outcome = await this.#execute(execution)
       await database.rows(`${bound.views.map((view) => `drop view if exists ${view};`).join(' ')} commit`)
+      this.#noteCopies(bound.untyped, execution)
       return { outcome }
     } catch (error) {
       await database.rows('rollback')
@@ -229,11 +266,20 @@ export class SqlSession implements Disposable {
     const bindings = await this.#tables.bind(references, reading)
     const typed: Texts['typed'][number][] = []
     const untyped: ReadText[] = []
-    for (const binding of bindings) {
-      const { references: group, snapshot } = binding
-      const texts = await this.#tables.textsOf(binding, textReading)
-      typed.push(...texts.typed)
-      untyped.push(...texts.untyped)
+    const texts = await Array.fromAsync(bindings, (binding) => this.#tables.textsOf(binding, textReading))
+    const textNames = new Set(texts.flatMap((one) => one.textNames))
+    const need = { ...textReading, textNames, isStored: execution.isExport || statement.isCopy }
+    for (const [index, { references: group, snapshot }] of bindings.entries()) {
+      const types = new Map<string, string>()
+      untyped.push(...texts[index]!.untyped)
+      for (const field of texts[index]!.typed) {
+        const isNumber = field.shape.firstText === 'number'
+        if (isNumber && (await needsText(field, { ...need, uses: execution.usesOf(field.name) }))) untyped.push(field)
+        else {
+          typed.push(field)
+          types.set(field.path, field.type)
+        }
+      }
       for (const reference of group) {
         const { topic, view, schema, name } = reference
         const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
@@ -243,15 +289,13 @@ export class SqlSession implements Disposable {
           throw new Error(`One statement cannot read both "${other}" and "${topic}": SQL ignores case`)
         views.set(qualified, topic)
         await this.#database.rows(`create schema if not exists memory.${identifier(schema)}`)
-        await this.#database.rows(`create or replace view ${qualified} as ${snapshot.sql(view, texts.types)}`)
+        await this.#database.rows(`create or replace view ${qualified} as ${snapshot.sql(view, types)}`)
         notices.push(...(await snapshot.notices(view, noticeOptions)))
       }
     }
-    if (statement.readsRows && untyped.length > 0) {
-      const comparisonsOf = await statement.comparisons(this.#withDefinitions(statement))
-      await checkTextOrder(untyped, { ...textReading, comparisonsOf })
-    }
-    return { views: [...views.keys()], notices, isPartial: bindings.some(({ isPartial }) => isPartial), typed }
+    if (statement.readsRows) await checkTextOrder(untyped, textReading)
+    const isPartial = bindings.some((binding) => binding.isPartial)
+    return { views: [...views.keys()], notices, isPartial, typed, untyped }
   }
 
   /** Executes the statement. Resolves with null if its result was stored in RESULT_TABLE. */

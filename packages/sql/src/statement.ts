@@ -3,7 +3,8 @@
  * conditions.
  */
 import type { Database } from './database.ts'
-import { type Comparison, comparisonsIn, writtenComparisons } from './query/comparisons.ts'
+import { type Uses, usesIn, writtenComparisons } from './query/comparisons.ts'
+import type { Tree } from './query/field-names.ts'
 import { type Narrowing, narrowingOf } from './query/narrowing.ts'
 import { operandsOf, type Projection, projectionOf } from './query/projection.ts'
 import { literal, outlineOf, possibleTables, type Token, tokensOf } from './query/sql-text.ts'
@@ -15,6 +16,7 @@ const QUERY =
   /^(\( )*(select|from|pivot|unpivot|pivot_wider|pivot_longer|with(?!.* \) (insert|update|delete|merge) ))\b/
 const TABLE_FROM_QUERY = /^create (or replace )?(temp(orary)? )?table (if not exists )?(\S+ \. )*\S+ as(?= )/
 const NAMED_QUERY = /^create (or replace )?(temp(orary)? )?(table|view) (if not exists )?(\S+ \. )*\S+ as(?= )/
+const MACRO = /^create (?:or replace )?(?:temp\w* )?(?:macro|function) [^(]+\( ([^()]*)\) as( table)?(?= )/
 const DEFINITION =
   /^(create (or replace )?(temp(orary)? )?((recursive )?view|macro|function)( if not exists)?|prepare)(?= )/
 /** The types that DuckDB casts to TIMESTAMPTZ in a comparison with `_timestamp`. */
@@ -80,13 +82,28 @@ export class Statement {
     return !this.isQuery && this.readsRows && !/^(explain|execute) /.test(this.outline)
   }
 
-  /** Returns a function that finds how this statement and the views that it uses compare a field. */
-  async comparisons(definitions: Iterable<Statement>): Promise<(field: string) => Comparison[]> {
+  /** Returns a function that finds how this statement, with its views and macros, uses a field. */
+  async uses(definitions: Iterable<Statement>): Promise<(field: string) => Uses> {
     const statements = [...new Set([this, ...definitions])]
-    const queries = await Array.fromAsync(statements, (one) => one.#query(NAMED_QUERY))
-    const tokens = statements.flatMap((one, i) => (queries[i] === null ? one.tokens : []))
-    const trees = queries.filter((query) => query !== null)
-    return (field) => [...comparisonsIn(trees, field), ...writtenComparisons(tokens, field)]
+    const bodies = await Array.fromAsync(statements, (one) => one.#body())
+    const tokens = statements.flatMap((one, i) => (bodies[i] === null ? one.tokens : []))
+    const trees = bodies.filter((body) => body !== null)
+    return (field) => {
+      const uses = usesIn(trees, field)
+      return { ...uses, comparisons: [...uses.comparisons, ...writtenComparisons(tokens, field)] }
+    }
+  }
+
+  async #body(): Promise<Tree | null> {
+    const [head, list = '', isTable] = MACRO.exec(this.outline) ?? []
+    if (head === undefined) {
+      const query = await this.#query(NAMED_QUERY)
+      return query === null ? null : { query }
+    }
+    const body = this.sql.slice(this.tokens[head.split(' ').length]!.start)
+    const query = (await serialized(this.#database, isTable ? body : `select ${body}`)).statements?.[0]?.node
+    const parameters = list.split(',').map((parameter) => parameter.trim().split(' ')[0]!)
+    return query === undefined ? null : { query, macro: { name: this.definedName!, parameters } }
   }
 
   /** The columns that the statement may do more with than print. */

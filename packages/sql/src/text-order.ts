@@ -3,11 +3,12 @@
  * answer. Such a field has no type (text-types.ts) because of strings such as `NA` or `007`, or because the query also
  * uses it as text. Postcodes of one length sort alike in both ways, so they pass.
  */
-import type { Comparison } from './query/comparisons.ts'
+import type { Comparison, Uses } from './query/comparisons.ts'
 import { literal } from './query/sql-text.ts'
 import { firstValue, type Querying, type TextField } from './text-types.ts'
 
-export interface ReadText extends TextField {
+export interface ReadText extends Pick<TextField, 'name' | 'path' | 'values'> {
+  /** The topic, or the user's table that was copied from one. */
   readonly topic: string
 }
 
@@ -33,10 +34,10 @@ export class TextOrderError extends Error {}
 /** Rejects with a TextOrderError that names the field and the casts. */
 export async function checkTextOrder(
   fields: readonly ReadText[],
-  options: Querying & { readonly comparisonsOf: (field: string) => Comparison[] },
+  options: Querying & { readonly usesOf: (field: string) => Uses },
 ): Promise<void> {
   for (const field of fields) {
-    const kind = await misreadKind(field, { ...options, comparisons: options.comparisonsOf(field.name) })
+    const kind = await misreadKind(field, { ...options, comparisons: options.usesOf(field.name).comparisons })
     if (kind === null) continue
     const path = field.path.replaceAll('.[]', '[1]')
     throw new TextOrderError(
@@ -46,7 +47,7 @@ export async function checkTextOrder(
 }
 
 async function misreadKind(
-  { values }: TextField,
+  { values }: ReadText,
   options: Querying & { readonly comparisons: readonly Comparison[] },
 ): Promise<Kind | null> {
   const orders = options.comparisons.filter(({ isOrder }) => isOrder)

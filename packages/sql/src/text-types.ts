@@ -6,6 +6,7 @@ import { DECIMAL_DIGITS_MAX } from './columns/column-type.ts'
 import { NUMBER_TEXT } from './columns/json-copier.ts'
 import type { Shape } from './columns/shape.ts'
 import type { Database } from './database.ts'
+import type { Uses } from './query/comparisons.ts'
 import { literal } from './query/sql-text.ts'
 
 /** A field of JSON strings. */
@@ -76,6 +77,35 @@ async function numberTypeOf(values: string, querying: Querying): Promise<string 
   const decimal = scale < DECIMAL_DIGITS_MAX ? prints(`DECIMAL(${DECIMAL_DIGITS_MAX},${scale})`, scale) : ''
   const cases = `${prints('BIGINT', 0)} ${decimal} ${prints('DOUBLE', 1)}`
   return (await firstValue(`select case ${cases} end from ${strings}`, querying)) as string | null
+}
+
+interface NeedOptions extends Querying {
+  readonly uses: Uses
+  /** The names of the statement's fields that have digits, but are text. */
+  readonly textNames: ReadonlySet<string>
+  /** Whether the result is stored with its types. */
+  readonly isStored: boolean
+}
+
+/**
+ * Whether a statement needs the strings of a field of numbers. DuckDB casts the text that it compares with a number, so
+ * 7 would equal `007` and `7.4`. And a number that is cast to text has lost an empty string, or gained a point.
+ */
+export async function needsText(
+  { type, values }: TextField & { readonly type: string },
+  options: NeedOptions,
+): Promise<boolean> {
+  const { uses, textNames, isStored } = options
+  if (uses.partners.some((name) => textNames.has(name))) return true
+  const scale = type === 'DOUBLE' ? Infinity : Number(/,(\d+)\)/.exec(type)?.[1] ?? 0)
+  const isAltered = (text: string): boolean =>
+    NUMBER_TEXT.test(text)
+      ? (/\.(\d*[1-9])/.exec(text)?.[1]?.length ?? 0) > scale
+      : /^\s*[-+]?[\d.][\w.\s]*$/.test(text)
+  if (uses.comparisons.some(({ others }) => others.some((text) => text !== null && isAltered(text)))) return true
+  if (uses.asText === 'no' || (uses.asText === 'used' && isStored)) return false
+  const differs = `select bool_or(try_cast(v as ${type})::varchar is distinct from v) from (${values})`
+  return (await firstValue(differs, options)) === true
 }
 
 export async function firstValue(query: string, { database, signal }: Querying): Promise<unknown> {

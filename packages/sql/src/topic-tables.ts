@@ -12,7 +12,7 @@ import type { Narrowing } from './query/narrowing.ts'
 import type { Projection } from './query/projection.ts'
 import { identifier } from './query/sql-text.ts'
 import type { Path } from './query/syntax-tree.ts'
-import { RECORD_COLUMNS } from './rows/sql-type.ts'
+import { hasNumbersAndText, RECORD_COLUMNS } from './rows/sql-type.ts'
 import { fullPlan, type Needs, narrowedPlan, offsetCountOf, type ScanPlan, type ScanProgress } from './scan.ts'
 import type { ReadText } from './text-order.ts'
 import { type Querying, type TextField, type TextTypes, textTypesOf } from './text-types.ts'
@@ -48,11 +48,11 @@ export interface Binding {
 
 /** How a statement reads the strings of a topic that look like times or numbers. */
 export interface Texts {
-  readonly types: TextTypes
-  /** The fields that `types` has. */
-  readonly typed: readonly (TextField & { readonly type: string })[]
+  readonly typed: readonly (TextField & ReadText & { readonly type: string })[]
   /** The fields that stay text, and that the statement may compare. */
   readonly untyped: readonly ReadText[]
+  /** The names of the operands that have digits and stay text, also by their schema, in lower case. */
+  readonly textNames: readonly string[]
 }
 
 interface TextReading extends Reading, Querying {
@@ -168,17 +168,24 @@ export class TopicTables {
     const { references, snapshot } = binding
     const { operands, projection, isTyped, isExport } = reading
     const isDecoded = references.some(({ view }) => view === 'topics' || view === 'latest')
-    const fields = (isDecoded ? snapshot.textFields(projection) : [])
+    const read = (isDecoded ? snapshot.textFields(projection) : [])
       .filter(
         ({ column, shape }) => operands === 'all' || operands.has(column) || (isExport && shape.firstText === 'number'),
       )
-      // A schema that declares a string leaves no doubt that its digits are text.
-      .filter(({ shape }) => shape.hasDigitText && (shape.declaredKinds === 0 || shape.firstText === 'time'))
+      .map((field) => ({ ...field, topic: references[0]!.topic }))
+    const mixed = read
+      .filter(({ shape }) => hasNumbersAndText(shape))
+      .map((field) => ({ ...field, values: `select v->>'$' as v from (${field.values})` }))
+    const digits = read.filter(({ shape }) => shape.hasDigitText && !hasNumbersAndText(shape))
+    // A schema that declares a string leaves no doubt that its digits are text.
+    const fields = digits.filter(({ shape }) => shape.declaredKinds === 0 || shape.firstText === 'time')
     const candidates = fields.filter((field) => field.shape.firstText !== 'other' && isTyped(field))
     const types = await this.#typesOf(candidates, { ...reading, binding })
-    const untyped = fields.flatMap((field) => (types.has(field.path) ? [] : { ...field, topic: references[0]!.topic }))
-    const typed = fields.flatMap((field) => (types.has(field.path) ? { ...field, type: types.get(field.path)! } : []))
-    return { types, typed, untyped }
+    return {
+      typed: fields.flatMap((field) => (types.has(field.path) ? { ...field, type: types.get(field.path)! } : [])),
+      untyped: [...fields.filter(({ path }) => !types.has(path)), ...mixed],
+      textNames: digits.flatMap(({ path, name }) => (types.has(path) ? [] : name.toLowerCase())),
+    }
   }
 
   /**

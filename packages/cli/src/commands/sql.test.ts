@@ -155,3 +155,64 @@ test('numbers that stay text are ordered only if their text has the same order, 
     [`select count(*) from planes where zip >= '10000' and delay in ('7', '10')`]: '1',
   })
 })
+
+await fill('trips', { car: ['A', 'B', 'C'], km: ['95', '450', 'NA'], kg: [95, 450, 'NA'] })
+const KNOWN = `from trips where km <> 'NA'`
+
+test('numbers beside words are not ordered as text under another name, or in a copy', async () => {
+  const rejected = [
+    `select max(n) from (select car, km ${KNOWN}) t(c, n)`,
+    `select max(n) from trips t(c, n) where n <> 'NA'`,
+    `with t(n) as (select km ${KNOWN}) select max(n) from t`,
+    `select max(car) from (select car from trips where false union all select km ${KNOWN})`,
+    'select max((select km from trips b where b.car = a.car)) from trips a',
+    `select max(case when km = 'NA' then null else km end) as km from trips`,
+    `select max(km)::int as km ${KNOWN}`,
+    `select try_cast(km as int) as km from trips where km > '100'`,
+    `select max(columns(*)) ${KNOWN}`,
+    ...['kg', `kg->>'$'`, `km->>'$'`, `to_json(trips)->>'km'`].map((value) => `select max(${value}) ${KNOWN}`),
+    `create macro top(x) as max(x); select top(km) ${KNOWN}`,
+    `create macro known(x) as nullif(x, 'NA'); select max(known(km)) from trips`,
+    `create table t1 as ${KNOWN}; select max(km) from t1`,
+    'select max(kg) from t1',
+    'create table t2 as select km as far from t1; from t2 order by far',
+  ]
+  for (const script of rejected) await assert.rejects(answerOf(script), /has numbers as text/, script)
+  await assertAnswers({
+    'select max(km::int), max(car), max(km::varchar) from t1': '450 B 95',
+    'select max(try_cast(kg as int)), top(car) from trips': '450 C',
+    [`select count(*) ${KNOWN} and kg > 100`]: '1',
+    'create macro num(x) as try_cast(x as int); select max(num(km)) from trips': '450',
+    'select max(c) from (select car, km from trips) t(c, n)': 'C',
+    'select n from trips, (values (1), (2)) t(n) order by n limit 1': '1',
+    [`create table t3(code varchar); insert into t3 values ('95'), ('450'); select max(code) from t3`]: '95',
+  })
+})
+
+test('a field of numbers stays text where its type would change an answer', async () => {
+  await fill('items', { code: ['7', '8', '95'], stock: ['1', '', '20'], release: ['3', '3.1', '2.5'] })
+  await fill('labels', { code: ['007', '7', '7.4'] })
+  await assertAnswers({
+    'select count(*), max(stock) from items join labels using (code)': '1 1',
+    'select count(*) from items i join labels l on i.code = l.code': '1',
+    [`select count(*) from items where code = '007'`]: '0',
+    [`select count(*) from items where code > '94.5'`]: '1',
+    [`select max(stock) from items where code in ('7.4', '95')`]: '20',
+    [`select count(*) from items where stock::varchar = ''`]: '1',
+    [`select 'v' || release from items where code = '7'`]: 'v3',
+    'create table i1 as select release::varchar as release from items; from i1': '3 3.1 2.5',
+    [`create table i2 as from items where stock::varchar <> ''; select max(stock), sum(stock) from i2`]: '20 21',
+  })
+})
+
+test('numbers beside words are not ordered as text in a file, or in a part of a string', async (t) => {
+  const file = directory.of('trips.parquet')
+  const scripts = [
+    `copy (${KNOWN}) to '${file}'; select max(km) from '${file}'`,
+    `select max(_value::json->>'km') from raw.trips where _offset < 2`,
+    `select max(substr(km, 1, 3)) ${KNOWN}`,
+  ]
+  const answers = await Array.fromAsync(scripts, (script) => answerOf(script).catch(String))
+  t.todo('SQL can order numbers as text outside a topic')
+  assert.ok(!answers.includes('95'))
+})

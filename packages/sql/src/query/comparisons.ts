@@ -1,4 +1,5 @@
-/** Finds where a statement sorts or compares a field, by the field's name. A cast ends a use. */
+/** Finds where a statement sorts or compares a field, or asks for its text. */
+import { nameOf, operandsOf, selectListsOf, type Tree, trailOf } from './field-names.ts'
 import { nodesIn } from './projection.ts'
 import { outlineOf, type Token } from './sql-text.ts'
 import type { SyntaxNode } from './syntax-tree.ts'
@@ -10,34 +11,62 @@ export interface Comparison {
   readonly others: readonly (string | null)[]
 }
 
+export interface Uses {
+  readonly comparisons: readonly Comparison[]
+  /** The field's names in the statement's result, in lower case. */
+  readonly names: ReadonlySet<string>
+  /** The names of the columns with which it is compared, as in a join, in lower case. */
+  readonly partners: readonly string[]
+  /** Whether the statement turns the field into text, and whether it returns that text. */
+  readonly asText: 'no' | 'used' | 'returned'
+}
+
 const SORT: Comparison = { isOrder: true, others: [] }
 const ORDERS_ALL = /^(compare_(lessthan\w*|greaterthan\w*|(not_)?between)|greatest|least)$/
 /** These functions order the values of their first argument, and those of the next pattern by their second. */
 const ORDERS_FIRST = /^(min|max|median|quantile(_disc)?|(list|array)_(min|max|(reverse_)?sort)|(\w+_)?grade_up)$/
 const ORDERS_SECOND = /^(arg_?(min|max)(_null|_nulls_last)?|(min|max)_by)$/
-/** These return their first argument, or nearly. */
-const PASSES = /^([lr]?trim|lower|upper|replace|nullif|operator_coalesce|array_extract|unnest|list|first|last|min|max)$/
+const MAKES_TEXT = /^(\|\||concat(_ws)?|->>)$/
 
-export function comparisonsIn(queries: readonly SyntaxNode[], field: string): Comparison[] {
-  const nodes = nodesIn(queries)
-  const names = new Set([field.toLowerCase()])
-  const isField = (node: SyntaxNode | undefined): boolean =>
-    node !== undefined &&
-    (names.has(node.column_names?.at(-1)?.toLowerCase() ?? '') ||
-      (PASSES.test(nameOf(node)) && isField(operandsOf(node)[0])))
-  const aliases = nodes.flatMap((node) => node.replace_list ?? (node.class ? { key: node.alias, value: node } : []))
-  // The loop also visits the names that it adds.
-  for (const _ of names) for (const { key, value } of aliases) if (key && isField(value)) names.add(key.toLowerCase())
-  // After `seats::int as seats`, the name means another value.
-  for (const { key = '' } of aliases.filter(({ value }) => !isField(value))) names.delete(key.toLowerCase())
+export function usesIn(trees: readonly Tree[], field: string): Uses {
+  const nodes = nodesIn(trees.map(({ query }) => query))
+  const { names, isField } = trailOf(trees, field)
+  const partners = nodes.flatMap((node): readonly string[] => {
+    if (node.ref_type === 'NATURAL') return [field]
+    if (node.using_columns !== undefined) return node.using_columns.filter((name) => names.has(name.toLowerCase()))
+    const selected = node.subquery_type === 'ANY' ? [node.child!, ...selectListsOf(node.subquery!.node).flat()] : []
+    const sides = node.class === 'COMPARISON' ? operandsOf(node) : selected
+    const index = sides.findIndex(isField)
+    return index < 0 ? [] : sides.toSpliced(index, 1).flatMap((side) => side.column_names?.at(-1) ?? [])
+  })
+  const isText = (node: SyntaxNode): boolean =>
+    node.class === 'CAST'
+      ? /"(varchar|text|string)"/i.test(JSON.stringify({ ...node, child: null, alias: null })) && isField(node.child)
+      : MAKES_TEXT.test(nameOf(node)) && operandsOf(node).some(isField)
+  const isReturned = nodesIn(nodes.map((node) => node.select_list)).some(isText)
+  return {
+    comparisons: comparisonsIn(nodes, { field, isField }),
+    names,
+    partners: partners.map((name) => name.toLowerCase()),
+    asText: isReturned ? 'returned' : nodes.some(isText) ? 'used' : 'no',
+  }
+}
+
+function comparisonsIn(
+  nodes: readonly SyntaxNode[],
+  { field, isField }: { readonly field: string; readonly isField: (node: SyntaxNode | undefined) => boolean },
+): Comparison[] {
   return nodes.flatMap((node): Comparison[] => {
     const [name, operands] = [nameOf(node), operandsOf(node)]
     const ordered = ORDERS_FIRST.test(name) ? operands[0] : ORDERS_SECOND.test(name) ? operands[1] : undefined
-    if ([ordered, ...sortKeysOf(node, field)].some(isField)) return [SORT]
+    const ordersEach = ordered?.columns === true && ordered.expr === undefined
+    if (ordersEach || [ordered, ...sortKeysOf(node, field)].some(isField)) return [SORT]
     const index = ORDERS_ALL.test(name) || name.startsWith('compare_') ? operands.findIndex(isField) : -1
     const others = operands
       .toSpliced(index, 1)
       .map(({ literal }) => (literal?.kind === 'STRING' ? (literal.text ?? '') : null))
+    // DuckDB compares with a number as a number, or fails.
+    if (operands.some(({ literal }) => /^(INTEGER|NUMERIC|DECIMAL|DOUBLE)$/.test(literal?.kind ?? ''))) return []
     return index < 0 ? [] : [{ isOrder: ORDERS_ALL.test(name), others }]
   })
 }
@@ -56,20 +85,13 @@ export function writtenComparisons(tokens: readonly Token[], field: string): Com
 }
 
 /** Includes the items of the select list that a position or ALL stands for. */
-function sortKeysOf({ orders = [], modifiers = [], select_list: items = [] }: SyntaxNode, field: string): SyntaxNode[] {
+function sortKeysOf(node: SyntaxNode, field: string): SyntaxNode[] {
+  const { orders = [], modifiers = [] } = node
+  const [items = []] = modifiers.length === 0 ? [] : selectListsOf(node)
   const selected = modifiers
     .flatMap((modifier) => modifier.orders ?? [])
     .flatMap(({ expression: key }) => (key.class === 'STAR' ? items : (items[Number(key.literal?.text) - 1] ?? [])))
   const isAll = modifiers.some((modifier) => modifier.orders?.[0]?.expression.class === 'STAR')
   const named = selected.map((item) => (isAll && item.class === 'STAR' ? { column_names: [field] } : item))
   return [...orders.map(({ expression }) => expression), ...named]
-}
-
-function nameOf({ function_name: name, type = '' }: SyntaxNode): string {
-  return (name ?? type).toLowerCase()
-}
-
-function operandsOf({ class: kind, children, arguments: given, left, right, input, lower, upper }: SyntaxNode) {
-  const sides = kind === undefined ? [] : [left, right, input, lower, upper].filter((side) => side !== undefined)
-  return children ?? given?.map(({ expression }) => expression) ?? sides
 }

@@ -20,6 +20,15 @@ export interface SyntaxNode {
   /** Whether a star is `COLUMNS(...)` or `ORDER BY ALL`. */
   readonly columns?: boolean
   readonly replace_list?: readonly { readonly key: string; readonly value: SyntaxNode }[]
+  /** The pattern or list in `COLUMNS(...)`. */
+  readonly expr?: SyntaxNode
+  readonly subquery?: { readonly node: SyntaxNode }
+  readonly subquery_type?: string
+  /** The query of a CTE, and the names of its columns. */
+  readonly query_node?: SyntaxNode
+  readonly aliases?: readonly string[]
+  readonly case_checks?: readonly { readonly then_expr: SyntaxNode }[]
+  readonly else_expr?: SyntaxNode
   readonly left?: SyntaxNode
   readonly right?: SyntaxNode
   readonly input?: SyntaxNode

@@ -60,11 +60,16 @@ export interface NestedText {
 }
 
 export function textsIn(shape: Shape, steps: NestedText['steps'] = []): NestedText[] {
-  if (shape.kinds === KIND.text) return [{ steps, shape }]
+  if (shape.kinds === KIND.text || hasNumbersAndText(shape)) return [{ steps, shape }]
   const items = shape.kinds === KIND.list ? shape.items() : null
   if (items !== null) return textsIn(items, [...steps, null])
   if (shape.kinds !== KIND.struct || columnTypeOf(shape).is !== 'struct') return []
   return shape.orderedFields().flatMap((field) => textsIn(field.shape, [...steps, field.name]))
+}
+
+/** Such a field has the type JSON, which is ordered as text too. */
+export function hasNumbersAndText({ counts, isTyped }: Shape): boolean {
+  return !isTyped && counts.number > 0 && counts.text > 0 && counts.list + counts.object === 0
 }
 
 /** `texts` has the types of the strings that are read as times or numbers. */

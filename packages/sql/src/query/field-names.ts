@@ -1,0 +1,105 @@
+/** Finds the expressions of a statement that have a field's value, under its name or another. A cast ends the trail. */
+import { nodesIn } from './projection.ts'
+import { type SyntaxNode, tablesIn } from './syntax-tree.ts'
+
+/** The syntax tree of a statement, or of the body of a view or macro that it uses. */
+export interface Tree {
+  readonly query: SyntaxNode
+  readonly macro?: { readonly name: string; readonly parameters: readonly string[] }
+}
+
+export interface Trail {
+  /** The names that have the field's value in the statement's result, in lower case. */
+  readonly names: ReadonlySet<string>
+  readonly isField: (node: SyntaxNode | undefined) => boolean
+}
+
+/** A name for an expression. If the expression is null, it may be any column of a table. */
+type Link = readonly [name: string, value: SyntaxNode | null]
+
+/** These return their first argument, or nearly, and those of the next pattern any argument. */
+const PASSES_FIRST =
+  /^([lr]?trim|lower|upper|(regexp_)?replace|nullif|array_extract|unnest|list|first|last|\w+_value|lag|lead|(arg_?)?(min|max))$/
+const PASSES_ANY = /^(operator_coalesce|ifnull|list_value)$/
+
+export function trailOf(trees: readonly Tree[], field: string): Trail {
+  const nodes = nodesIn(trees.map(({ query }) => query))
+  const names = new Set([field.toLowerCase()])
+  const hidden = new Map<string, ReadonlySet<SyntaxNode>>()
+  const isField = (node: SyntaxNode | undefined): boolean => {
+    if (node === undefined) return false
+    const name = node.column_names?.at(-1)?.toLowerCase() ?? `${nameOf(node)}()`
+    return (names.has(name) && (hidden.get(name)?.has(node) ?? true)) || sourcesOf(node).some(isField)
+  }
+  const aliases = nodes.flatMap((node): Link[] => {
+    if (node.replace_list !== undefined) return node.replace_list.map(({ key, value }) => [key, value])
+    return node.class !== undefined && node.alias !== undefined ? [[node.alias, node]] : []
+  })
+  const links = [...aliases, ...nodes.flatMap(positionalLinks), ...trees.flatMap((tree) => macroLinks(tree, nodes))]
+  // The loop also visits the names that it adds.
+  for (const _ of names) for (const [name, value] of links) if (!value || isField(value)) names.add(name.toLowerCase())
+  // After `seats::int as seats`, the name means another value, except in that item and in its query's WHERE clause.
+  const others = aliases.filter(([, value]) => !isField(value!))
+  for (const [name, [first, second]] of Map.groupBy(others, ([name]) => name.toLowerCase())) {
+    const item = first![1]!
+    const where = nodes.find((node) => node.select_list?.includes(item))?.where_clause
+    hidden.set(name, new Set(second === undefined ? nodesIn([item, where]) : []))
+  }
+  return { names: names.difference(hidden), isField }
+}
+
+/** The expressions whose value a node may return. */
+function sourcesOf(node: SyntaxNode): readonly (SyntaxNode | undefined)[] {
+  const [name, operands] = [nameOf(node), operandsOf(node)]
+  if (node.class === 'CASE') return [...node.case_checks!.map((check) => check.then_expr), node.else_expr]
+  if (node.subquery_type === 'SCALAR') return selectListsOf(node.subquery!.node).flat()
+  if (name === 'if') return operands.slice(1)
+  if (name === '->>' || name === 'json_extract_string') {
+    const last = operands[1]?.literal?.text?.split(/[./]/).at(-1) ?? '$'
+    return [last === '$' ? operands[0] : { column_names: [last] }]
+  }
+  return PASSES_FIRST.test(name) ? [operands[0]] : PASSES_ANY.test(name) ? operands : []
+}
+
+/** A list of column aliases names columns by their position, and so does the first query of a UNION. */
+function positionalLinks(node: SyntaxNode): Link[] {
+  const aliases = node.column_name_alias ?? node.aliases ?? []
+  if (node.type === 'BASE_TABLE') return aliases.map((name) => [name, null])
+  if (node.type === 'TABLE_FUNCTION') return aliases.map((name) => [name, node.function!])
+  if (node.type === 'SET_OPERATION_NODE') {
+    const lists = selectListsOf(node).filter((items) => !items.some(isStar))
+    const names = lists[0]?.map((item) => item.alias ?? item.column_names?.at(-1)) ?? []
+    return lists.flatMap((items) => items.flatMap((item, i): Link[] => (names[i] ? [[names[i], item]] : [])))
+  }
+  const query = node.subquery?.node ?? node.query_node
+  if (query === undefined || tablesIn(query).length === 0) return []
+  return selectListsOf(query).flatMap((items) =>
+    aliases.map((name, i): Link => [name, items.slice(0, i + 1).some(isStar) ? null : (items[i] ?? {})]),
+  )
+}
+
+/** A parameter is a name for each argument, and a call for the body. */
+function macroLinks({ query, macro }: Tree, nodes: readonly SyntaxNode[]): Link[] {
+  if (macro === undefined) return []
+  const calls = nodes.filter((node) => nameOf(node) === macro.name)
+  const given = calls.flatMap((call) => operandsOf(call).map((value, i): Link => [macro.parameters[i] ?? '', value]))
+  return [...given, [`${macro.name}()`, query.select_list?.[0] ?? {}]]
+}
+
+export function selectListsOf({ select_list: items, children = [] }: SyntaxNode): (readonly SyntaxNode[])[] {
+  return items === undefined ? children.flatMap(selectListsOf) : [items]
+}
+
+function isStar(node: SyntaxNode): boolean {
+  return node.class === 'STAR'
+}
+
+export function nameOf({ function_name: name, type = '' }: SyntaxNode): string {
+  return (name ?? type).toLowerCase()
+}
+
+export function operandsOf(node: SyntaxNode): readonly SyntaxNode[] {
+  const { class: kind, children, arguments: given, left, right, input, lower, upper } = node
+  const sides = kind === undefined ? [] : [left, right, input, lower, upper].filter((side) => side !== undefined)
+  return children ?? given?.map(({ expression }) => expression) ?? sides
+}
