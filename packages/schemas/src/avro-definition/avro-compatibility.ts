@@ -192,6 +192,10 @@ function compareValues(reader: Stored, writer: Stored, path: string): Findings {
     const message = `The reader's decimal has ${now} digits, but the writer's has ${before}. Keep the precision`
     return [errorAt(path, 'VALUES_NARROWED', message)]
   }
+  if (bitsOf(reader) < bitsOf(writer)) {
+    const problem = `The reader's "connect.type" cannot hold every value of the writer's`
+    return [errorAt(path, 'VALUES_NARROWED', `${problem}. Keep the type, or add a new field instead`)]
+  }
   if (!LOSSY_PROMOTIONS.includes(`${writer.kind} ${reader.kind}`)) return []
   const problem = `The reader's type ${reader.kind} cannot hold every value of the writer's type ${writer.kind}`
   return [errorAt(path, 'VALUES_NARROWED', `${problem}. Use a union of both types, or add a new field instead`)]
@@ -207,4 +211,10 @@ function meaningOf({ kind, properties }: Stored): string | null {
 function precisionOf({ properties }: Stored): number {
   const precision = properties.get('logicalType') === 'decimal' ? properties.get('precision') : undefined
   return precision instanceof JsonNumber ? Number(precision.text) : Infinity
+}
+
+/** Kafka Connect stores its small integers as `int`, and truncates a value that is too large for the reader's. */
+function bitsOf({ properties }: Stored): number {
+  const type = properties.get('connect.type')
+  return type === 'int8' ? 8 : type === 'int16' ? 16 : Infinity
 }

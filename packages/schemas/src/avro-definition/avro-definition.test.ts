@@ -184,3 +184,13 @@ test('a stored schema may have names that Avro forbids', () => {
   const text = JSON.stringify(record({ 'a-b': { type: 'enum', name: 'my-kind', symbols: ['1'] } }))
   assert.equal(parseDefinition('AVRO', text, [], { isStored: true }).text, text)
 })
+
+test("Kafka Connect's small integers may become wider, but not narrower", () => {
+  const types = ['int8', 'int16', undefined].map((width) => avro({ type: 'int', 'connect.type': width }))
+  for (const [i, reader] of types.entries()) {
+    for (const [j, writer] of types.entries()) {
+      const rules = reader.checkCanRead(writer, { policy: 'STRICT' }).map(({ rule }) => rule)
+      assert.deepEqual(rules, i < j ? ['VALUES_NARROWED'] : [])
+    }
+  }
+})
