@@ -171,7 +171,8 @@ export class SqlSession implements Disposable {
       const [catalog = '', schema = '', table = '', name = '', type] = row.map(String)
       if (!tables.has(table.toLowerCase()) || !this.#copiedNames.has(name.toLowerCase())) return []
       const [path, from] = [identifier(name), [catalog, schema, table].map(identifier).join('.')]
-      return { name, path, topic: table, values: `select ${path}${type === 'JSON' ? `->>'$'` : ''} as v from ${from}` }
+      const isJson = type === 'JSON'
+      return { name, path, isJson, topic: table, values: `select ${path}${isJson ? `->>'$'` : ''} as v from ${from}` }
     })
   }
 

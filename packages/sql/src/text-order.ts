@@ -10,6 +10,8 @@ import { firstValue, type Querying, type TextField } from './text-types.ts'
 export interface ReadText extends Pick<TextField, 'name' | 'path' | 'values'> {
   /** The topic, or the user's table that was copied from one. */
   readonly topic: string
+  /** Whether the type is JSON, in which a string's quotes take part in the order. */
+  readonly isJson?: boolean
 }
 
 const CLOCK = String.raw`\d\d?:\d\d(:[\d.]+)?( ?[AaPp][Mm])?`
@@ -47,7 +49,7 @@ export async function checkTextOrder(
 }
 
 async function misreadKind(
-  { values }: ReadText,
+  { values, isJson }: ReadText,
   options: Querying & { readonly comparisons: readonly Comparison[] },
 ): Promise<Kind | null> {
   const orders = options.comparisons.filter(({ isOrder }) => isOrder)
@@ -63,7 +65,7 @@ async function misreadKind(
     const both = `(select v, ${typed} as x from (${strings})) a join (select v, ${typed} as x from (${written})) b using (x)`
     return (await firstValue(`select bool_or(a.v <> b.v) from ${both}`, options)) === true ? kind : null
   }
-  if (orders.some(({ others }) => others.includes(null))) return kind
+  if (isJson || orders.some(({ others }) => others.includes(null))) return kind
   const pairs = `select ${typed} as x, lag(${typed}) over (order by v) as earlier from (${strings} union ${written})`
   const differs = `select bool_or(x is null or x ${constants.length === 0 ? '<' : '<='} earlier) from (${pairs})`
   return (await firstValue(differs, options)) === true ? kind : null

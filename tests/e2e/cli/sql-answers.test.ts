@@ -144,7 +144,7 @@ function rounded(rows: (string | null)[][]): unknown {
 }
 
 test('a query on messy JSON gives the answer of DuckDB on the same lines, or fails', async (context) => {
-  const counts = { equal: 0, failed: 0, failedInDuckDb: 0 }
+  const counts = { equal: 0, failed: 0, failedInDuckDb: 0, unordered: 0 }
   const lines = fc.array(line, { minLength: 2, maxLength: 12 })
   const queries = fc.array(jsonQuery, { minLength: 3, maxLength: 3 })
   const property = fc.property(lines, queries, async (lines, queries) => {
@@ -157,6 +157,8 @@ test('a query on messy JSON gives the answer of DuckDB on the same lines, or fai
     for (const query of queries) {
       const [own, reference] = await answersOf(query, topic)
       if (reference instanceof Error) counts.failedInDuckDb++
+      // DuckDB orders the numbers of such a field as text.
+      else if (own instanceof Error && /^The field "mixed" .* has numbers as text/.test(own.message)) counts.unordered++
       else if (own instanceof Error) {
         // A column of only NULLs is VARCHAR, and the arithmetic of BIGINT and DECIMAL overflows earlier than that of
         // DuckDB's types.
@@ -240,7 +242,8 @@ for (const [index, texts] of TIME_TEXTS.entries()) {
     await runOnBoth('create or replace macro isEarlier(a, b) as a < b')
     for (const statement of TIME_STATEMENTS) {
       await runOnBoth(statement)
-      const [own, reference] = await answersOf('from copied order by t, id', topic)
+      const key = type === 'VARCHAR' ? 't::varchar' : 't'
+      const [own, reference] = await answersOf(`from copied order by ${key}, id`, topic)
       assert.deepEqual(own, reference, statement)
     }
     let compared = 0

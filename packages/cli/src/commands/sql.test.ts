@@ -156,7 +156,7 @@ test('numbers that stay text are ordered only if their text has the same order, 
   })
 })
 
-await fill('trips', { car: ['A', 'B', 'C'], km: ['95', '450', 'NA'], kg: [95, 450, 'NA'] })
+await fill('trips', { car: ['A', 'B', 'C'], km: ['95', '450', 'NA'], kg: [95, 450, 'NA'], age: [5, '7', 6] })
 const KNOWN = `from trips where km <> 'NA'`
 
 test('numbers beside words are not ordered as text under another name, or in a copy', async () => {
@@ -175,6 +175,7 @@ test('numbers beside words are not ordered as text under another name, or in a c
     `create macro known(x) as nullif(x, 'NA'); select max(known(km)) from trips`,
     `create table t1 as ${KNOWN}; select max(km) from t1`,
     'select max(kg) from t1',
+    'select max(age) from trips',
     'create table t2 as select km as far from t1; from t2 order by far',
   ]
   for (const script of rejected) await assert.rejects(answerOf(script), /has numbers as text/, script)

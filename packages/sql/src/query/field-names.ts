@@ -8,7 +8,7 @@ export interface Tree {
   readonly macro?: { readonly name: string; readonly parameters: readonly string[] }
 }
 
-export interface Trail {
+interface Trail {
   /** The names that have the field's value in the statement's result, in lower case. */
   readonly names: ReadonlySet<string>
   readonly isField: (node: SyntaxNode | undefined) => boolean
