@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { systemClock } from '@ottla/base/time'
 import { createAcls } from '@ottla/client/admin'
 import { aclOf } from '@ottla/client/testing/two-brokers.ts'
+import { PartEncoder } from '@ottla/insight/records'
 import { type FixtureOptions, gatewayFixture } from './testing/gateway-fixture.ts'
 
 const URL = '/topics/t/records'
@@ -211,4 +212,49 @@ test('the fields that a Protobuf schema lacks are returned, unless masks could n
     await fixture.gateway.request(URL, { body: '\0\0\0\0\x07\0\x08\x01\x12\x01A' })
     assert.deepEqual((await fixture.gateway.request(`${URL}?decode=true`)).json.value, expected)
   }
+})
+
+test('the name of a branch takes no value past a mask, and a record without masked values keeps it', async () => {
+  const kind = { type: 'enum', name: 'Value', symbols: ['password', 'colour'] }
+  const fields = [
+    { name: 'name', type: ['string', kind] },
+    { name: 'value', type: 'string' },
+  ]
+  const call = registryWith(JSON.stringify({ type: 'record', name: 'Setting', fields }))
+  for (const [settings, name, expected] of [
+    [MASKED, 'password', { name: 'password', value: '•••' }],
+    [MASKED, 'colour', { name: { Value: 'colour' }, value: 'x' }],
+    [{ 'console.shown.fields': 'value' }, 'colour', { name: '•••', value: 'x' }],
+  ] as const) {
+    await using fixture = await gatewayFixture({ settings, call })
+    await fixture.gateway.postLines(`${URL}?encode=value`, [{ value: { name: { Value: name }, value: 'x' } }])
+    assert.deepEqual((await fixture.gateway.request(`${URL}?decode=true`)).json.value, expected)
+  }
+})
+
+test('a topic without a subject takes writes without a registry, and while an unused one fails', async () => {
+  const failing: FixtureOptions['call'] = async () => ({ status: 503, body: '{}' })
+  const absent: FixtureOptions['call'] = async () => ({ status: 404, body: 'Not found' })
+  for (const options of [{}, { call: failing }, { call: absent, users: ['ann'] }]) {
+    await using fixture = await gatewayFixture(options)
+    await fixture.create({ name: 't' })
+    const isSecured = 'users' in options
+    if (isSecured) await createAcls(fixture.admin, [aclOf('ann allow write topic t')])
+    const { status } = await fixture.gateway.request(URL, { body: '{}', ...(isSecured && { user: 'ann' }) })
+    assert.equal(status, 200)
+  }
+})
+
+test('for ottla produce, a user who may only write must choose a JSON Schema, and gets any other', async () => {
+  await using fixture = await gatewayFixture({ users: ['ann'] })
+  await fixture.create({ name: 't' })
+  await createAcls(fixture.admin, [aclOf('ann allow write topic t')])
+  const client = await fixture.clientOf('ann')
+  const encode = async (schemaType: string, schema: string) => {
+    const registry = { requestObject: async () => ({ id: 7, schemaType, schema }) }
+    const options = { topic: 't', part: 'value', client, registry, optionNames: {} }
+    return (await PartEncoder.ofTopic(options as never))!.encodeInput('1').toString('hex')
+  }
+  assert.equal(await encode('AVRO', '"int"'), '000000000702')
+  await assert.rejects(encode('JSON', '{}'), /you may not read/)
 })

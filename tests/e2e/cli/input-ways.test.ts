@@ -270,3 +270,43 @@ test("a tombstone or a record of another partition does not hide that a topic's 
   await ottla(['produce', 'mixed', '--partition', '1'], { file: '2' })
   assert.equal((await cluster.records('mixed')).filter(({ value }) => value?.toString('hex') === `${id}04`).length, 1)
 })
+
+test('a copy is rejected if its schema cannot decode it, or if its GUID is unknown', async () => {
+  const id = await create('ledger', avro({ cents: 'long' }))
+  await assertRejected(sendEach('ledger', Buffer.from(`${id}0202`, 'hex')), /its bytes do not match.*decode/)
+  await assertRejected(sendEach('ledger', Buffer.from(`01${'ab'.repeat(16)}02`, 'hex')), /no usable schema/)
+  const { guid } = (await (await fetch(`${cluster.registryUrl}/subjects/ledger-value/versions/1`)).json()) as {
+    guid: string
+  }
+  const hex = `01${guid.replaceAll('-', '')}02`
+  assert.equal((await sendEach('ledger', Buffer.from(hex, 'hex'))).stored, hex)
+})
+
+/** A line of `consume --json`. */
+const lineOf = (topic: string, hex: string, offset = 0) =>
+  JSON.stringify({ topic, partition: 0, offset, value: bytesOf(Buffer.from(hex, 'hex')) })
+
+test("a copy into a topic without a subject is rejected if another cluster's id means a schema here", async () => {
+  const id = await create('credits', avro({ credited: 'long' }))
+  for (const topic of ['dead', 'archive']) await ottla(['topic', 'create', topic, '--partitions', '1'])
+  await store('dead', Buffer.from(`${id}02`, 'hex'))
+  const copy = (file: string, code = 0) => ottla(['produce', 'archive', '--json'], { file, code })
+  for (const foreign of [lineOf('sales', `${id}02`), lineOf('dead', `${id}04`), lineOf('archive', `${id}02`, 5)])
+    assert.match(await copy(foreign, 1), /Line 1: .*in this registry.*consume --decode.*--schema none/)
+  // A dead letter of this cluster, an export of the subject's topic, an unknown id, and a long that begins like an id.
+  const innocent = [`${id}02`, `${id}06`, '0000ffffff02', `${id}020202`]
+  for (const [i, topic] of ['dead', 'credits', 'sales', 'sales'].entries()) await copy(lineOf(topic, innocent[i]!))
+  assert.deepEqual(
+    (await cluster.records('archive')).map(({ value }) => value!.toString('hex')),
+    innocent,
+  )
+})
+
+test("a copy whose foreign id is another version of the topic's subject is rejected", async (t) => {
+  const first = await create('bills', avro({ cents: 'int' }))
+  await register('bills-value', avro({ refunded: 'int' }))
+  // In the other cluster, this id is that of the second version.
+  const file = lineOf('bills', `${first}02`)
+  t.todo("A copy from another cluster can be read with another version's schema")
+  await ottla(['produce', 'bills', '--json'], { file, code: 1 })
+})

@@ -184,7 +184,7 @@ function unnamedParts(options: ProduceOptions): Part[] {
   )
 }
 
-/** Returns null if neither keys nor values have a schema. */
+/** Returns null if keys and values are stored as they are, without a check. */
 async function schemasOf(
   context: CommandContext,
   client: Client | null,
@@ -294,7 +294,7 @@ class LineSender {
         const isSkipped = ignored.has(number) || (encode !== null && isBlank(line))
         const parsed = isSkipped ? null : parse(line, number)
         if (parsed?.timestampMs !== undefined) rules.checkTimestamp(parsed.timestampMs, number)
-        const record = parsed === null || encode === null ? parsed : await encode(parsed, number)
+        const record = parsed === null || encode === null ? parsed : await encode(parsed, number, line)
         this.nextLine = number + 1
         if (record !== null && this.#add(record, number, line.length)) await this.#confirm(record, line.length)
       }

@@ -13,6 +13,7 @@ import { UsageError } from '../arguments/arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { UnavailableError } from '../exit-codes.ts'
 import { SPLIT_ADVICE } from '../input/json-values.ts'
+import { foreignCopyCheck } from './foreign-copies.ts'
 import { REGISTRY_ADVICE, type RegistryOptions, registryOf } from './registry-access.ts'
 import { idPath, parseSubjectVersion, throwWithExitCode, versionPath } from './subjects.ts'
 
@@ -25,12 +26,13 @@ export interface EncodingOptions extends RegistryOptions {
   readonly bytes?: BytesForm | undefined
   readonly dateFormat?: DateFormat | undefined
   readonly csv?: boolean
+  readonly json?: boolean
 }
 
 export interface RecordSchemas {
   readonly parts: ReadonlyMap<Part, PartEncoder>
-  /** Rejects with InputError for invalid input. */
-  readonly encode: (record: ProducerRecord, line: number) => Promise<ProducerRecord>
+  /** `text` is the record's line. Rejects with InputError for invalid input. */
+  readonly encode: (record: ProducerRecord, line: number, text: Buffer) => Promise<ProducerRecord>
 }
 
 interface SchemaSearch {
@@ -43,12 +45,13 @@ interface SchemaSearch {
 
 const WAIT_MS_MAX = 10_000
 
-/** Resolves each schema version once, so that all records of a run use the same. Returns null if no part has one. */
+/** Resolves each schema version once, so that all records of a run use the same. Returns null if all is stored as it is. */
 export async function recordSchemas(context: CommandContext, search: SchemaSearch): Promise<RecordSchemas | null> {
   const { topic, options, unnamed, client } = search
   const { signal } = context
   const registry = await registryOf(context, options)
   const parts = new Map<Part, PartEncoder>()
+  const checks: ReturnType<typeof foreignCopyCheck>[] = []
   for (const [part, name, message] of [
     ['key', options.keySchema, options.keyMessage],
     ['value', options.schema, options.message],
@@ -69,11 +72,17 @@ export async function recordSchemas(context: CommandContext, search: SchemaSearc
       unknownSchema(error, { client, topic, signal }),
     )
     if (found !== null) parts.set(part, found)
+    else if (options.json === true) checks.push(foreignCopyCheck({ ...form, client, signal }))
   }
-  if (parts.size === 0) return null
-  if (options.protobufJson === true && !parts.values().some(({ schema }) => schema.type === 'PROTOBUF'))
+  if (parts.size + checks.length === 0) return null
+  if (
+    options.protobufJson === true &&
+    parts.size > 0 &&
+    !parts.values().some(({ schema }) => schema.type === 'PROTOBUF')
+  )
     throw new UsageError('--protobuf-json needs a Protobuf schema')
-  const encode: RecordSchemas['encode'] = async (record, line) => {
+  const encode: RecordSchemas['encode'] = async (record, line, text) => {
+    for (const check of checks) await check(record, text)?.catch((error) => throwEncodingError(error, line))
     let encoded = record
     for (const encoder of parts.values())
       encoded = await encoder.encoded(encoded).catch((error) => throwEncodingError(error, line))

@@ -144,3 +144,38 @@ test('without a chosen message, a value must fit the first one, and no other', a
   )
   await assert.rejects(hexOf('AVRO', 'int', '1', { message: 'M' }), /not Protobuf, so it has no message "M"/)
 })
+
+test("a decimal's precision is printed for a copy if Confluent's readers round to it", async () => {
+  const schema = 'syntax = "proto3"; import "confluent/type/decimal.proto"; message M { confluent.type.Decimal d = 1; }'
+  const json = '{"d":{"value":19.99,"precision":3}}'
+  assert.equal(await shown('PROTOBUF', schema, '000a080a0207cf10031802'), json)
+  assert.equal(await hexOf('PROTOBUF', schema, json), '000a080a0207cf10031802')
+  for (const hex of ['000a080a0207cf10041802', '000a080a0207cf100a1802', '000a060a0207cf1802'])
+    assert.equal(await shown('PROTOBUF', schema, hex), '{"d":19.99}')
+})
+
+test("the times, bytes and decimals of Kafka Connect's JSON Schemas are stored as they were meant, or rejected", async () => {
+  const bytes = { type: 'string', 'connect.type': 'bytes', 'connect.index': 0 }
+  const properties = {
+    at: { type: 'integer', 'connect.type': 'int64', title: 'org.apache.kafka.connect.data.Timestamp' },
+    data: bytes,
+    price: { ...bytes, title: 'org.apache.kafka.connect.data.Decimal', 'connect.parameters': { scale: '2' } },
+  }
+  const stored = async (json: string, form: Partial<JsonForm> = {}) =>
+    Buffer.from(await hexOf('JSON', { type: 'object', properties }, json, form), 'hex').toString()
+  for (const [json, expected] of [
+    ['{"at":1777636800000,"data":"Af8=","price":"BOI="}', '{"at":1777636800000,"data":"Af8=","price":"BOI="}'],
+    ['{"data":{"base64":"Af8"},"price":"12.50"}', '{"data":"Af8=","price":"BOI="}'],
+  ] as const)
+    assert.equal(await stored(json), expected)
+  assert.equal(await stored('{"at":1777636800}', { dateFormat: 'unix' }), '{"at":1777636800000}')
+  for (const [json, error] of [
+    ['{"at":1777636800}', /at: .*1970/],
+    ['{"at":1777636800.0}', /at: .*1970/],
+    ['{"data":"0x01ff"}', /data: .*base64/],
+    ['{"data":"0x01"}', /data: .*base64/],
+    ['{"data":"hello"}', /data: .*base64/],
+    ['{"price":"1250"}', /price: .*as a number/],
+  ] as const)
+    await assert.rejects(stored(json), error)
+})

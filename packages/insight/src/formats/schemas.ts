@@ -60,10 +60,11 @@ export function envelopeDecoder(): (bytes: Buffer) => string | null {
 }
 
 /**
- * How much of a Protobuf message its JSON has. `named`: the fields that a mask can identify. `all`: also those that the
- * schema lacks. `exact`: also the precision of decimals, which is no part of their value.
+ * How much of a value its JSON has. `bare`: its named fields, without the names of the Avro branches that only an
+ * encoder needs. `named`: also those names. `all`: also the Protobuf fields that the schema lacks. `exact`: also the
+ * precision of decimals, which is no part of their value.
  */
-export type Detail = 'named' | 'all' | 'exact'
+export type Detail = 'bare' | 'named' | 'all' | 'exact'
 
 export interface SchemaDecoder {
   readonly as: Content['as']
@@ -324,10 +325,11 @@ export async function avroDecoder(
 ): Promise<SchemaDecoder['read']> {
   const { avroReader, jsonInBranch, parseAvro } = await import('@ottla/schemas/avro')
   const texts = references.map(({ text }) => text)
-  const read = avroReader({ ...jsonMaker, forBranch: jsonInBranch }, parseAvro(schema, texts))
-  return (bytes) => {
+  const type = parseAvro(schema, texts)
+  const [bare, named] = [avroReader(jsonMaker, type), avroReader({ ...jsonMaker, forBranch: jsonInBranch }, type)]
+  return (bytes, _head, detail) => {
     const from = new ByteReader(bytes)
-    const json = read(from)
+    const json = (detail === 'bare' ? bare : named)(from)
     from.end()
     return json
   }
@@ -350,7 +352,7 @@ export async function protobufDecoder(
   return {
     read: (bytes, head, detail = 'named') => {
       const body = new ByteReader(bytes)
-      return readers[detail].read(typeOf(body, head), body.take(body.left))
+      return readers[detail === 'bare' ? 'named' : detail].read(typeOf(body, head), body.take(body.left))
     },
     otherNames: protobufNames(parsed.messages),
     hasDecimals: [schema, ...references.map(({ text }) => text)].some((text) => text.includes('Decimal')),

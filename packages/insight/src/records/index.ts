@@ -13,7 +13,17 @@ export { liveLines } from './live-view.ts'
 export { fieldsIn, MASK_TEXT, type MaskRules, Masks } from './masks.ts'
 export { NewestRecords } from './newest-records.ts'
 export { withReadTimeout } from './read-timeout.ts'
-export { EncodingError, hasNoSchemas, PartEncoder, type Remedies, type SchemaResponse } from './record-encoder.ts'
+export {
+  copyError,
+  copyOf,
+  decoderOfId,
+  EncodingError,
+  hasNoSchemas,
+  isDecodable,
+  PartEncoder,
+  type Remedies,
+  type SchemaResponse,
+} from './record-encoder.ts'
 export { type FilteredRecord, filtered, pathOf, RecordFilter } from './record-filter.ts'
 export { RecordReader } from './record-reader.ts'
 export { Search, type SearchOptions } from './search.ts'

@@ -279,3 +279,16 @@ test('one name does not match two names of a path', () => {
   const masks = new Masks({ hidden: ['id.id'], shown: [] })
   assert.equal(masks.json('{"id":{"id":1,"a":2}}'), '{"id":{"id":"•••","a":2}}')
 })
+
+test('a bytes field names a masked field as its text does', () => {
+  const hex = (text: string) => `0x${Buffer.from(text).toString('hex')}`
+  for (const text of [
+    `{"name":"${hex('password')}","value":"hidden"}`,
+    `{"key":"${hex('card')}","value":{"number":"hidden"}}`,
+    `["${hex('card')}",{"number":"hidden"}]`,
+  ])
+    assert.doesNotMatch(hide.json(text)!, /hidden/)
+  assert.deepEqual([hide.names(hex('password')), hide.names(hex('colour'))], [true, false])
+  const innocent = `{"name":"${hex('colour')}","value":"red"}`
+  assert.equal(hide.json(innocent), innocent)
+})

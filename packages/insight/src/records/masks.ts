@@ -208,7 +208,8 @@ export class Masks {
    * Whether a record key or header name identifies its value as a masked field. Always false for a key that itself has
    * fields.
    */
-  names(label: string): boolean {
+  names(given: string): boolean {
+    const label = withoutHex(given)
     return !LIKE_JSON.test(label) && this.#hiddenWordIn(label) !== null
   }
 
@@ -236,7 +237,7 @@ export class Masks {
 
   /** Bytes may be a serialized record, in which a masked path continues, or which has a masked name, perhaps escaped. */
   #mayHoldHidden(hex: string, state: Pick<PathState, 'path' | 'progress'>): boolean {
-    const text = Buffer.from(hex.slice(2), 'hex').toString()
+    const text = withoutHex(hex)
     if (state.progress.begun.length > 0 || this.#hiddenWords.some(({ part }) => part.test(text))) return true
     return this.#inText(text, state) !== text
   }
@@ -336,7 +337,7 @@ export class Masks {
   /** An array may be the entry of a map too, as in `["card",{"number":1}]`. */
   #pairIn(tokens: Tokens): Members {
     const key = this.#hidden.hasNesting ? tokens.peek() : undefined
-    const name = key === undefined || key.length > TOKEN_LENGTH_MAX || key[0] !== '"' ? null : textOf(key)
+    const name = key === undefined || key.length > TOKEN_LENGTH_MAX || key[0] !== '"' ? null : nameOf(key)
     return name === null || !NAME.test(name) ? NO_MEMBERS : { ...NO_MEMBERS, key: key! }
   }
 
@@ -351,7 +352,7 @@ export class Masks {
     if (name === 'value' && this.#hiddenCount > 0 && (members.plain.has('type_url') || members.plain.has('typeUrl')))
       return make({ isNamed: true, begun: [] })
     const progress = (): Progress => (name === null ? state.progress : this.#atMember(name, { begun, passing }))
-    const key = members.key === undefined || !(name === null || ENTRY_VALUE.test(name)) ? null : textOf(members.key)
+    const key = members.key === undefined || !(name === null || ENTRY_VALUE.test(name)) ? null : nameOf(members.key)
     if (key !== null) {
       const { isNamed, begun: own } = progress()
       return make({ isNamed, begun: [...new Set([...own, ...this.#hidden.at(key, begun, []).begun])] })
@@ -403,7 +404,7 @@ export class Masks {
   /** Whether a value is the name of a field that would be masked at this position. */
   #isHiddenName(token: string | undefined, { progress }: PathState): boolean {
     if (token?.startsWith('"') !== true || token.length > TOKEN_LENGTH_MAX || this.#hiddenCount === 0) return false
-    const name = textOf(token)
+    const name = nameOf(token)
     if (name === null || !NAME.test(name) || !this.#mayBeHidden(name)) return false
     return [name, name.replaceAll(SURROUNDING_PUNCTUATION, '')].some(
       (one) => this.#hidden.at(one, progress.begun).isNamed,
@@ -524,6 +525,16 @@ function textOf(token: string): string | null {
   } catch {
     return null
   }
+}
+
+/** Like `textOf`, for a value that may name a field. It may be that of a bytes field. */
+function nameOf(token: string): string | null {
+  const text = textOf(token)
+  return text === null ? null : withoutHex(text)
+}
+
+function withoutHex(text: string): string {
+  return HEX_BYTES.test(text) ? Buffer.from(text.slice(2), 'hex').toString() : text
 }
 
 /**

@@ -1,20 +1,20 @@
 /**
  * The one way from a user's input to a record, for `ottla produce`, the gateway and the console. A key or a value is
  * encoded with the schema that the user has chosen, or else with the latest one of the topic's subject. It stays as it
- * is only if there is no such subject, or if it already has one of the subject's schema ids.
+ * is only if there is no such subject, or if it is already encoded with one of the subject's versions.
  *
  * Invariant: what is stored decodes to the value that was given. Otherwise the error names the field and the remedy.
  */
 import { isUtf8 } from 'node:buffer'
-import { decodeText, errorMessageOf, markedEncoding } from '@ottla/base'
+import { BoundedMap, decodeText, errorMessageOf, markedEncoding } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { authorizedOperations, describeTopics } from '@ottla/client/admin'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import type { ProducerRecord } from '@ottla/client/producer'
-import { type RegistryConnection, schemaOf, subjectPath } from '@ottla/client/registry'
+import { fetchSchema, ifFound, type RegistryConnection, schemaOf, subjectPath } from '@ottla/client/registry'
 import { FormatError, type RegisteredSchema, schemaHeader, splitSchemaId } from '@ottla/schemas'
 import { type JsonEncoder, type JsonForm, jsonEncoder, type OptionNames } from '../formats/json-encoder.ts'
-import { NoRegistryError } from '../formats/schemas.ts'
+import { decoderOf, NoRegistryError, type SchemaDecoder, schemaName } from '../formats/schemas.ts'
 import type { Part } from '../record-json.ts'
 import { NewestRecords } from './newest-records.ts'
 
@@ -50,7 +50,10 @@ export interface PartOptions extends JsonForm {
 export interface TopicOptions extends PartOptions {
   readonly client: Client
   readonly isBuiltIn: boolean
-  /** Whether a user who may not read the topic has to choose a schema, because its records may have none. */
+  /**
+   * Whether a user who may not read the topic has to choose a schema, because its records may have none. That always
+   * holds for a JSON Schema.
+   */
   readonly needsRead?: boolean
   /** An earlier result for the same options, which is returned while its schema is the latest. */
   readonly previous?: PartEncoder | null | undefined
@@ -62,6 +65,7 @@ const SCHEMAS_TOPIC = '_schemas'
 const ABSENT_CODES: readonly unknown[] = [40_401, 40_402]
 /** How far the search for the newest key or value goes past tombstones and aborted records. */
 const NEWEST_RECORDS_MAX = 20
+const DECODERS_MAX = 1_000
 
 export class PartEncoder {
   readonly schema: RegisteredSchema & { readonly id: number }
@@ -73,6 +77,7 @@ export class PartEncoder {
   readonly #options: PartOptions
   /** The schema id of each known version of the subject. */
   readonly #ids = new Map<number, string>()
+  readonly #decoders = new BoundedMap<string, SchemaDecoder | null>(DECODERS_MAX)
 
   /** For a schema that the user has chosen. Rejects with SchemaRegistryError, or EncodingError if it is unusable. */
   static async of(response: SchemaResponse, options: PartOptions): Promise<PartEncoder> {
@@ -85,7 +90,8 @@ export class PartEncoder {
     const latest = await latestOf(options)
     if (latest === null) return null
     if (previous != null && previous.#doubt === null && previous.schema.id === latest['id']) return previous
-    return await PartEncoder.#open(latest, options, await doubtOf(options))
+    const needsRead = options.needsRead === true || latest['schemaType'] === 'JSON'
+    return await PartEncoder.#open(latest, options, await doubtOf({ ...options, needsRead }))
   }
 
   static async #open(response: SchemaResponse, options: PartOptions, doubt?: string | null): Promise<PartEncoder> {
@@ -109,15 +115,7 @@ export class PartEncoder {
 
   /** Returns the schema id of bytes that are a copy of an encoded key or value, and otherwise null. */
   copiedId(bytes: Buffer, given: Headers = []): string | null {
-    // This check avoids the cost of an exception for each line of JSON.
-    if (!this.isFound || (!(bytes[0]! <= 1) && given.length === 0)) return null
-    const headers = given.map(({ key, value }) => ({ key, value: value === null ? null : Buffer.from(value) }))
-    try {
-      return splitSchemaId(bytes, { part: this.#options.part, headers }).schema
-    } catch (error) {
-      if (error instanceof FormatError) return null
-      throw error
-    }
+    return this.isFound ? (copyOf(bytes, this.#options.part, given)?.id ?? null) : null
   }
 
   /**
@@ -129,9 +127,9 @@ export class PartEncoder {
     const given = record[part]
     if (given == null) return record
     const input = typeof given === 'string' ? given : Buffer.from(given.buffer, given.byteOffset, given.length)
-    const id = typeof input === 'string' ? null : this.copiedId(input, record.headers)
-    if (id === null) return { ...record, [part]: this.encodeInput(input), headers: this.ownHeaders(record.headers) }
-    await this.#checkCopy(id)
+    const copy = typeof input === 'string' || !this.isFound ? null : copyOf(input, part, record.headers)
+    if (copy === null) return { ...record, [part]: this.encodeInput(input), headers: this.ownHeaders(record.headers) }
+    await this.#checkCopy(copy)
     return record
   }
 
@@ -197,23 +195,79 @@ export class PartEncoder {
     return new EncodingError(`the ${part} ${problem}: ${errorMessageOf(cause)}${advice}`, { cause })
   }
 
-  /** An id from another registry would decode to other values. A GUID is the same in all registries. */
-  async #checkCopy(id: string): Promise<void> {
-    const isKnown = (): boolean => id === `ids/${this.schema.id}` || this.#ids.values().some((one) => one === id)
-    if (id.startsWith('guids/') || isKnown()) return
+  /** An id from another registry would decode to other values, or to none. A GUID is the same in all registries. */
+  async #checkCopy(copy: Copy): Promise<void> {
+    const { id } = copy
     const { topic, part, registry, optionNames } = this.#options
+    const subject = `${topic}-${part}`
+    const rejected = (problem: string) => copyError(copy, { part, optionNames, problem })
+    if (id.startsWith('ids/') && !(await this.#isVersion(id))) throw rejected(`which is no version of "${subject}"`)
+    if (!this.#decoders.has(id)) this.#decoders.set(id, await decoderOfId(registry, id, subject))
+    const decoder = this.#decoders.get(id)
+    if (decoder == null) throw rejected('for which the registry has no usable schema')
+    if (!isDecodable(copy, decoder)) throw rejected('whose schema its bytes do not match')
+  }
+
+  async #isVersion(id: string): Promise<boolean> {
+    const isKnown = (): boolean => id === `ids/${this.schema.id}` || this.#ids.values().some((one) => one === id)
+    if (isKnown()) return true
+    const { topic, part, registry } = this.#options
     const path = `${subjectPath(`${topic}-${part}`)}/versions`
     for (const version of ((await registry.requestJson({ path: `${path}?deleted=true` })) as number[]).toReversed()) {
       if (this.#ids.has(version)) continue
       const found = await registry.requestObject({ path: `${path}/${version}?deleted=true` })
       this.#ids.set(version, `ids/${found['id']}`)
-      if (isKnown()) return
+      if (isKnown()) break
     }
-    if (isKnown()) return
-    throw new EncodingError(
-      `the ${part} has the schema id ${id.slice('ids/'.length)}, which is no version of "${topic}-${part}". If it comes from another cluster, read it there with ${optionNames.decode}. If the id is of this registry, ${optionNames.raw}`,
-    )
+    return isKnown()
   }
+}
+
+/** A key or a value that already has a schema id. */
+export interface Copy {
+  /** As `readSchema` returns it. */
+  readonly id: string
+  readonly payload: Buffer
+  /** If the id is in a header, the rest of that header. */
+  readonly head: Buffer | undefined
+}
+
+export function copyOf(bytes: Buffer, part: Part, given: Headers = []): Copy | null {
+  // This check avoids the cost of an exception for each line of JSON.
+  if (!(bytes[0]! <= 1) && !given.some(({ key }) => key === schemaHeader(part))) return null
+  const headers = given.map(({ key, value }) => ({ key, value: value === null ? null : Buffer.from(value) }))
+  try {
+    const { schema: id, head, body } = splitSchemaId(bytes, { part, headers })
+    return { id, payload: body.take(body.left), head: head === body ? undefined : head.take(head.left) }
+  } catch (error) {
+    if (error instanceof FormatError) return null
+    throw error
+  }
+}
+
+/** Returns null if the registry has no such schema, or one that cannot be parsed. */
+export async function decoderOfId(registry: Registry, id: string, subject: string): Promise<SchemaDecoder | null> {
+  const stored = await ifFound(fetchSchema(registry, id, subject))
+  const decoder = stored && (await decoderOf(await schemaOf(registry, stored)))
+  return decoder !== null && 'read' in decoder ? decoder : null
+}
+
+export function isDecodable({ payload, head }: Copy, decoder: SchemaDecoder): boolean {
+  try {
+    decoder.read(payload, head, 'bare')
+    return true
+  } catch {
+    return false
+  }
+}
+
+export function copyError(
+  { id }: Copy,
+  { part, optionNames, problem }: Pick<PartOptions, 'part' | 'optionNames'> & { readonly problem: string },
+): EncodingError {
+  return new EncodingError(
+    `the ${part} has the schema id ${schemaName(id)}, ${problem}. If it comes from another cluster, register its schema for this topic, and read it there with ${optionNames.decode}. If its bytes are right for this registry, ${optionNames.raw}`,
+  )
 }
 
 /** Whether the cluster shows that its built-in registry has never stored a schema. */

@@ -74,6 +74,8 @@ interface SchemaIdAndBody {
 type Decoded = Pick<Content, 'as' | 'text' | 'scalar' | 'schemaId'> & {
   /** Set only if there are masks. */
   readonly otherNames?: OtherNames | undefined
+  /** With masks, which could take the name of a branch for that of a field: returns the content with those names. */
+  readonly named?: () => Pick<Content, 'text' | 'scalar'>
 }
 
 type Details = Pick<Content, 'schemaId' | 'schemaGuid' | 'message' | 'exact'>
@@ -260,6 +262,7 @@ export class RecordReader {
     const schema = plain.schemaId === undefined ? {} : { schemaId: plain.schemaId }
     if (isText) {
       const { as, scalar } = plain
+      if (!masked && 'named' in plain && plain.named !== undefined) return { as, ...plain.named(), ...size, ...schema }
       return { as, text, ...size, ...schema, ...(scalar && { scalar }), ...(masked ? { masked } : {}) }
     }
     const hidden = 'Hidden because masking is enabled and the fields of this content cannot be identified'
@@ -291,8 +294,9 @@ export class RecordReader {
     if (!('read' in schema))
       return asJson() ?? (mayBeLong && isLong(schema.reasonCode) ? null : { ...schema, ...idField })
     try {
-      const names = this.#masks && { otherNames: schema.otherNames }
-      const json = schema.read(payload, head, this.#masks === null ? 'all' : 'named')
+      const named = () => displayedJson(schema.read(payload, head, 'named'))
+      const names = this.#masks && { otherNames: schema.otherNames, ...(schema.as === 'avro' && { named }) }
+      const json = schema.read(payload, head, this.#masks === null ? 'all' : 'bare')
       return { as: schema.as, ...displayedJson(json), ...idField, ...names }
     } catch (error) {
       // Omit the error message if masking is enabled, because it may contain part of the value.

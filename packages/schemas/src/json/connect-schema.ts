@@ -11,10 +11,13 @@ import { ByteWriter } from '../byte-writer.ts'
 import { connectType, DECIMAL, decimalParts, isDecimalInput, VARIABLE_DECIMAL } from '../connect-types.ts'
 import { bytesOfInteger, decimalFromText, decimalText } from '../decimal-text.ts'
 import { avroTypeOf, type ConnectSchema } from '../display/connect-json.ts'
+import { HEX_BYTES } from '../display/json-values.ts'
 import { tagOf } from '../exact-values.ts'
-import type { Input } from '../json-input.ts'
+import { type Input, timeFromJson } from '../json-input.ts'
 import { plainValues } from '../plain-values.ts'
-import { errorWithin } from '../value-error.ts'
+import { base64Bytes, isBase64 } from '../text/bytes.ts'
+import { errorWithin, ValueError, wrongType } from '../value-error.ts'
+import { WrittenNumber } from '../written-number.ts'
 
 /** The keywords that the converter writes. */
 interface Subschema {
@@ -94,13 +97,16 @@ export function storedValue(schema: ConnectSchema, value: unknown, input: Input)
   const { name, type, fields, items, values } = schema
   if (name === DECIMAL || name === VARIABLE_DECIMAL) return storedDecimal(schema, value, input)
   const logical = connectType(name, storedType(type))
-  if (logical?.time !== undefined && (typeof value === 'string' || tagOf(value) === 'Date')) {
+  const time =
+    logical?.time && timeFromJson(logical.time, isRawJSON(value) ? new WrittenNumber(value.rawJSON) : value, input)
+  if (logical?.time !== undefined && (typeof time === 'string' || tagOf(time) === 'Date')) {
     const [kind, to] = [logical.stored, new ByteWriter()]
-    avroWriter({ kind, logical: { as: 'time', time: logical.time } })(to, value)
+    avroWriter({ kind, logical: { as: 'time', time: logical.time } })(to, time)
     return rawJSON(String(avroReader(plainValues('bigint'), { kind, logical: null })(new ByteReader(to.take()))))
   }
   if (typeof value === 'bigint') return rawJSON(String(value))
   if (isBytes(value) && type === 'bytes') return Buffer.from(value).toString('base64')
+  if (input !== 'values' && type === 'bytes') return storedBytes(value)
   if (items !== undefined && Array.isArray(value)) return value.map((item) => storedValue(items, item, input))
   if ((fields ?? values) === undefined || typeof value !== 'object' || Array.isArray(value) || isRawJSON(value))
     return value
@@ -115,9 +121,29 @@ export function storedValue(schema: ConnectSchema, value: unknown, input: Input)
   return Object.fromEntries(members)
 }
 
+/** The converter stores bytes as base64, and so the decoders print them. */
+function storedBytes(value: unknown): unknown {
+  if (isBase64(value)) return base64Bytes(value.base64).toString('base64')
+  if (typeof value !== 'string' || (isPaddedBase64(value) && !HEX_BYTES.test(value))) return value
+  throw wrongType('bytes in base64 that does not look like hex, or as {"base64": "…"}', value)
+}
+
+function isPaddedBase64(text: string): boolean {
+  return Buffer.from(text, 'base64').toString('base64') === text
+}
+
 function storedDecimal({ name, parameters, isNumeric }: ConnectSchema, given: unknown, input: Input): unknown {
-  // `ottla consume --decode` prints a decimal as a number, so a string in its output is base64.
-  if (input !== 'values' && typeof given === 'string') return given
+  // In JSON, a string may be the stored form.
+  if (
+    input !== 'values' &&
+    typeof given === 'string' &&
+    name === DECIMAL &&
+    isNumeric !== true &&
+    isPaddedBase64(given)
+  ) {
+    if (/^\d*$/.test(given)) throw new ValueError(`"${given}" may be a number or base64. Write the decimal as a number`)
+    return given
+  }
   const value = isRawJSON(given) ? given.rawJSON : given
   if (!isDecimalInput(value) || (isNumeric === true && typeof given !== 'string' && typeof given !== 'bigint'))
     return given

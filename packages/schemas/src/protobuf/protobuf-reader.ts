@@ -15,7 +15,10 @@ export interface MessageStyle {
   readonly connectTypes?: boolean
   /** Whether the fields that the schema lacks are included, as the bytes of the member `UNKNOWN_FIELDS`. */
   readonly showsUnknown?: boolean
-  /** Whether a decimal is `{ value, precision }` if its stored precision is not the number of its digits. */
+  /**
+   * With `showsUnknown`, a decimal is `{ value, precision }` if its precision rounds it. This extends that to each
+   * precision that is not the number of its digits.
+   */
   readonly showsPrecision?: boolean
 }
 
@@ -119,8 +122,11 @@ export class MessageReader<T> {
     return ({ value, scale, precision }) => {
       const bytes = Buffer.from(value as Uint8Array)
       const decimal = variableDecimal(make, bytes, Number(scale))
-      const isImplied = () => precision === undefined || precision === precisionOf(integerFromBytes(bytes))
-      if (this.#style.showsPrecision !== true || isImplied()) return decimal
+      if (this.#style.showsUnknown !== true || precision === undefined) return decimal
+      const digits = precisionOf(integerFromBytes(bytes))
+      // Confluent's readers round a decimal to its precision, unless that is 0.
+      const isRounded = precision !== 0 && Number(precision) < digits
+      if (!isRounded && (this.#style.showsPrecision !== true || precision === digits)) return decimal
       return make.map(['value', 'precision'], [decimal, make.integer(Number(precision), 32)])
     }
   }
