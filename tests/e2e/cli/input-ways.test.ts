@@ -271,15 +271,15 @@ test("a tombstone or a record of another partition does not hide that a topic's 
   assert.equal((await cluster.records('mixed')).filter(({ value }) => value?.toString('hex') === `${id}04`).length, 1)
 })
 
-test('a copy is rejected if its schema cannot decode it, or if its GUID is unknown', async () => {
+test('a copy is rejected if its schema cannot decode it', async () => {
   const id = await create('ledger', avro({ cents: 'long' }))
   await assertRejected(sendEach('ledger', Buffer.from(`${id}0202`, 'hex')), /its bytes do not match.*decode/)
-  await assertRejected(sendEach('ledger', Buffer.from(`01${'ab'.repeat(16)}02`, 'hex')), /no usable schema/)
   const { guid } = (await (await fetch(`${cluster.registryUrl}/subjects/ledger-value/versions/1`)).json()) as {
     guid: string
   }
   const hex = `01${guid.replaceAll('-', '')}02`
   assert.equal((await sendEach('ledger', Buffer.from(hex, 'hex'))).stored, hex)
+  await assertRejected(sendEach('ledger', Buffer.from(`${hex}02`, 'hex')), /its bytes do not match/)
 })
 
 /** A line of `consume --json`. */
@@ -307,6 +307,6 @@ test("a copy whose foreign id is another version of the topic's subject is rejec
   await register('bills-value', avro({ refunded: 'int' }))
   // In the other cluster, this id is that of the second version.
   const file = lineOf('bills', `${first}02`)
-  t.todo("A copy from another cluster can be read with another version's schema")
+  t.todo('A copy from another cluster can be read with another version of its schema')
   await ottla(['produce', 'bills', '--json'], { file, code: 1 })
 })

@@ -204,8 +204,8 @@ export class PartEncoder {
     if (id.startsWith('ids/') && !(await this.#isVersion(id))) throw rejected(`which is no version of "${subject}"`)
     if (!this.#decoders.has(id)) this.#decoders.set(id, await decoderOfId(registry, id, subject))
     const decoder = this.#decoders.get(id)
-    if (decoder == null) throw rejected('for which the registry has no usable schema')
-    if (!isDecodable(copy, decoder)) throw rejected('whose schema its bytes do not match')
+    // An unknown GUID can mean no other schema, and its own may be registered later.
+    if (decoder != null && !isDecodable(copy, decoder)) throw rejected('whose schema its bytes do not match')
   }
 
   async #isVersion(id: string): Promise<boolean> {
