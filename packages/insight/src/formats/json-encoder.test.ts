@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { JsonKind } from '@ottla/schemas/json'
 import { type JsonForm, jsonEncoder } from './json-encoder.ts'
 import { type Detail, decoderOf, type SchemaDecoder } from './schemas.ts'
 
@@ -178,4 +179,21 @@ test("the times, bytes and decimals of Kafka Connect's JSON Schemas are stored a
     ['{"price":"1250"}', /price: .*as a number/],
   ] as const)
     await assert.rejects(stored(json), error)
+})
+
+test("the client's strings in the bytes fields of Kafka Connect's JSON Schemas are the stored form", () => {
+  const properties = { data: { type: 'string', 'connect.type': 'bytes', 'connect.index': 0 } }
+  const kind = new JsonKind({ wanted: null, longs: 'number', message: null, connectTypes: true })
+  const { encode } = kind.writer(schemaOf('JSON', { type: 'object', properties }))
+  assert.equal(Buffer.from(encode({ data: '0x01' })).toString(), '{"data":"0x01"}')
+})
+
+test('the parts of a value that is built from cells are converted from ProtoJSON', async () => {
+  const form = { message: 'File', protobufJson: true, isBuilt: true, optionNames }
+  const { convert, encode } = await jsonEncoder(schemaOf('PROTOBUF', FILES), form)
+  assert.equal(encode(convert!({ digest: 'QQ==' })).toString('hex', 5), '02020a0141')
+})
+
+test('the error for a value in a named branch is that of the branch', async () => {
+  await assert.rejects(hexOf('AVRO', ['null', 'string'], '{"string":1}'), /expected a string/)
 })
