@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FORMER_PARTITIONS_MAX, OwnedPartitions, type OwnedPartitionsOptions } from './owned-partitions.ts'
 
 test('a transaction rejects a formerly owned partition, even one that the bounded history has forgotten', () => {
-  const partitions = new OwnedPartitions({ start: null } as OwnedPartitionsOptions)
+  const partitions = new OwnedPartitions({ start: null, translate: (given) => given } as OwnedPartitionsOptions)
   const offsetsOf = (topic: string, length: number) =>
     Array.from({ length }, (_, partition) => ({ topic, partition, offset: 1 }))
   const large = offsetsOf('large', FORMER_PARTITIONS_MAX + 5)
