@@ -16,6 +16,8 @@ import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
 const RECORDS = 3_000
+const KEYS = Array.from({ length: 30 }, (_, n) => `k${n}`)
+const EACH = RECORDS / KEYS.length
 const obstacle = kafkaObstacle()
 
 test(
@@ -32,7 +34,7 @@ test(
     const send = (values: readonly string[]) =>
       producer.sendBatch(
         'orders',
-        values.map((value, n) => ({ partition: n % 3, key: `k${n % 3}`, value })),
+        values.map((value, n) => ({ key: KEYS[n % KEYS.length]!, value })),
       )
     const values = Array.from({ length: RECORDS }, (_, n) => `${n}`)
     await send(values)
@@ -59,6 +61,8 @@ test(
     const orders = new TypedTopic('orders', { key: formats.text, value: formats.text })
     const counts = app.stream(orders).groupByKey().count('counts')
     const running = await app.start({ kafka, stateDirectory: directory.path })
+
+    await waitUntil('the stream', async () => (await running.query(counts).get('k0')) === EACH)
 
     let isFixed = false
     const repaired: string[] = []
@@ -101,20 +105,21 @@ test(
     await waitUntil('the replayed records', () => repaired.length >= RECORDS)
 
     // Whatever a replay had appended to the topic would precede these.
-    await send(['end', 'end', 'end'])
-    await waitUntil('the end in Java', () => ofJava.filter((line) => line === 'end').length === 3)
+    await send(KEYS.map(() => 'end'))
+    await waitUntil('the end in Java', () => ofJava.filter((line) => line === 'end').length >= KEYS.length)
     const totals = () =>
       Promise.all(
-        ['k0', 'k1', 'k2'].map((key) =>
+        KEYS.map((key) =>
           running
             .query(counts)
             .get(key)
             .catch(() => 0),
         ),
       )
-    await waitUntil('the totals', async () => (await totals()).every((count) => count! > RECORDS / 3))
+    await waitUntil('the totals', async () => (await totals()).every((count) => count! > EACH))
     const ends = await admin.listOffsets([0, 1, 2].map((partition) => ({ topic: 'orders', partition, at: 'end' })))
-    assert.deepEqual([...(await totals()), ...ends.map(({ offset }) => offset)], Array(6).fill(RECORDS / 3 + 1))
+    const stored = ends.reduce((sum, { offset }) => sum + offset, 0)
+    assert.deepEqual([stored, await totals()], [RECORDS + KEYS.length, KEYS.map(() => EACH + 1)])
     assert.deepEqual(repaired.toSorted(), values.toSorted())
     assert.deepEqual(new Set(ofJava), new Set([...values, 'end']))
   },
