@@ -12,12 +12,14 @@ import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { publishedAuditSettings } from '../cluster/controller/audit-topic.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
 import { returnedLogs } from '../cluster/controller/displaced-logs.ts'
+import { hasCuts } from '../cluster/controller/link-cuts.ts'
 import { DataGenerations } from '../cluster/membership/data-generations.ts'
 import { OfflineReplicas } from '../cluster/membership/offline-replicas.ts'
 import { Registration } from '../cluster/membership/registration.ts'
 import { levelToRaiseTo } from '../legacy/metadata-levels.ts'
 import { DiskWatch } from '../partition/health/disk-watch.ts'
 import { hostedTieredTopic } from '../partition/remote/hosted-tiered-topic.ts'
+import { yieldedOf } from '../partition/replication/replication.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
 import type { StartOptions } from '../start-options.ts'
@@ -62,7 +64,10 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
       return proposedId
     },
     session,
-    unreachable: () => parts.peerWatch.unreachable,
+    cuts: () => ({
+      unreachable: parts.peerWatch.unreachable,
+      yielded: yieldedOf(hasCuts(image()) ? partitions.all() : []),
+    }),
     // When the session starts, update all partitions, so that a leader that is the only ISR member commits its pending
     // records.
     onSession: () => {

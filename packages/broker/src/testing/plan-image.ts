@@ -31,6 +31,8 @@ export interface Cluster {
   readonly cannotWrite?: readonly number[]
   /** The brokers that each broker cannot reach, by its id. */
   readonly unreachable?: { readonly [id: number]: readonly number[] }
+  /** The indexes of the partitions that their leaders have yielded. */
+  readonly yielded?: readonly number[]
   /** Fields of the registrations, by broker id. */
   readonly registrations?: { readonly [id: number]: Partial<BrokerRegistration> }
   /** A letter for the host of each broker, in the order of `brokers`. Default: each has its own. */
@@ -68,6 +70,7 @@ export function clusterImage(partitions: readonly Partial<PartitionImage>[], opt
     stopping: stopping.includes(id),
     ...(options.cannotWrite?.includes(id) && { cannotWrite: true }),
     ...(options.unreachable?.[id] && { unreachable: options.unreachable[id] }),
+    ...(options.yielded && { yielded: new Map([[TOPIC_ID, new Set(options.yielded)]]) }),
     revision: 20,
   })
   const withPartitions = { ...topic, partitions: full }

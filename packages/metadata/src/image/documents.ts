@@ -24,7 +24,8 @@
  *                                displaced?: { directories: [id], generationMin, generationMax, logs: [[topic id, index, leaderEpoch]] } }
  *                                                                  the generation of the broker's data: `data-generations.ts`
  *   alive/<id>                 { v, incarnation, stopping,         the broker's session key, from when it is ready to serve;
- *                                cannotWrite?, unreachable?: [id] }  attached to the broker's lease
+ *                                cannotWrite?, unreachable?: [id],  attached to the broker's lease
+ *                                yielded?: { topic id: [index] } }
  *   silent/<id>/<by>           { v, sign }                         leader <id> does not respond to follower <by>; sign: the
  *                                                                  revision of the leader's session key; attached to <by>'s lease
  *   offline/<id>               { v, epoch, replicas: { topic id: [index] } }
@@ -295,6 +296,10 @@ function indexesByTopic(value: unknown): ReadonlyMap<Uuid, ReadonlySet<number>> 
   return new Map(Object.entries(objectOf(value)).map(([id, indexes]) => [id, new Set(arrayOf(indexes).map(numberOf))]))
 }
 
+function listedByTopic(partitions: ReadonlyMap<Uuid, ReadonlySet<number>>): Record<string, number[]> {
+  return Object.fromEntries(Array.from(partitions, ([id, indexes]) => [id, [...indexes]]))
+}
+
 export function encodeSupports(supports: SupportsImage): string {
   const { incarnation, ranges, controlsAccess, protection, auditedAccess, defaults, machine, cordoned = [] } = supports
   const features = Object.fromEntries(ranges)
@@ -372,12 +377,14 @@ function decodeDisplaced(value: unknown): DisplacedData {
   }
 }
 
-export function encodeSession({ incarnation, stopping, cannotWrite, unreachable = [] }: SessionDocument): string {
+export function encodeSession(session: SessionDocument): string {
+  const { incarnation, stopping, cannotWrite, unreachable = [], yielded } = session
   return encode({
     incarnation,
     stopping,
     ...(cannotWrite === true && { cannotWrite }),
     ...(unreachable.length > 0 && { unreachable }),
+    ...(yielded !== undefined && yielded.size > 0 && { yielded: listedByTopic(yielded) }),
   })
 }
 
@@ -388,6 +395,7 @@ export function decodeSession(key: string, text: string): SessionDocument {
     stopping: fields['stopping'] === true,
     ...(fields['cannotWrite'] === true && { cannotWrite: true }),
     ...(fields['unreachable'] !== undefined && { unreachable: arrayOf(fields['unreachable']).map(numberOf) }),
+    ...(fields['yielded'] !== undefined && { yielded: indexesByTopic(fields['yielded']) }),
   }
 }
 
@@ -410,13 +418,12 @@ export function encodeOfflineReplicas({
   failing,
   slow,
 }: Omit<OfflineReplicasImage, 'revision'>): string {
-  const listed = (logs: typeof replicas) => Object.fromEntries(Array.from(logs, ([id, indexes]) => [id, [...indexes]]))
   return encode({
     epoch,
-    replicas: listed(replicas),
-    ...(damaged && { damaged: listed(damaged) }),
-    ...(failing && { failing: listed(failing) }),
-    ...(slow && { slow: listed(slow.replicas), slowSince: slow.since }),
+    replicas: listedByTopic(replicas),
+    ...(damaged && { damaged: listedByTopic(damaged) }),
+    ...(failing && { failing: listedByTopic(failing) }),
+    ...(slow && { slow: listedByTopic(slow.replicas), slowSince: slow.since }),
   })
 }
 

@@ -136,6 +136,11 @@ export interface SessionImage {
   readonly cannotWrite?: boolean
   /** The live brokers from which this one has had no response for a session timeout. Absent if there are none. */
   readonly unreachable?: readonly number[]
+  /**
+   * The partitions that this leader leaves to followers that cannot reach it, because they have all records that it
+   * has acknowledged. Absent if there are none.
+   */
+  readonly yielded?: ReadonlyMap<Uuid, ReadonlySet<number>>
   /** The session key's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }

@@ -26,8 +26,8 @@ export const CUT_BUGS: readonly PlantedBug[] = [
     to: 'return servesBrokers ? PENALTY.isIsolated : 0',
   }),
   bug('cut-follower-stays-in-sync', 'A leader waits replica.lag.time.max.ms for a follower that is cut off', {
-    file: 'broker/src/partition/replication/replication.ts',
-    from: 'partition.leaderRole?.dropCutFollower(cuts)',
+    file: 'broker/src/partition/leader/leader-role.ts',
+    from: 'this.#dropCutFollower(cuts.dispensableFollowers(partition))',
     to: 'void cuts',
   }),
   bug('request-waits-for-gone-broker', 'A request waits for a broker that is unreachable or has lost its session', {

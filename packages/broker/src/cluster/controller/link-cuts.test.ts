@@ -66,10 +66,15 @@ const PARTITIONS: [rule: string, Partial<PartitionImage>, Cluster, minimum: numb
   ['a leader drops the follower that cannot reach it', {}, { unreachable: { 2: [1] } }, 2, 1, [2]],
   ['a leader keeps a follower that it cannot reach itself', {}, { unreachable: { 1: [2] } }, 2, 1, []],
   ['a partition that needs all replicas moves to the one that they reach', {}, { unreachable: { 1: [2], 2: [1] } }, 3, 3, []],
-  ['a pair that needs both replicas uses the direction that works', PAIR, { unreachable: { 2: [1] } }, 2, 2, []],
+  ['a pair that needs both replicas uses the direction that works', PAIR, { unreachable: { 2: [1] }, yielded: [0] }, 2, 2, []],
+  ['but only once its leader has yielded it', PAIR, { unreachable: { 2: [1] }, yielded: [1] }, 2, 1, []],
   ['a pair that needs both replicas keeps them, although it is stuck', PAIR, { unreachable: { 1: [2], 2: [1] } }, 2, 1, []],
   ['a pair that needs one replica continues with its leader', PAIR, { unreachable: { 1: [2], 2: [1] } }, 1, 1, [2]],
-  ['an isolated leader hands over, and drops no successor', {}, { unreachable: { 2: [1], 3: [1] } }, 1, 2, []],
+  ['an isolated leader hands over, and drops no successor', {}, { unreachable: { 2: [1], 3: [1] }, yielded: [0] }, 1, 2, []],
+  ['an isolated leader that does not yield continues alone', {}, { unreachable: { 2: [1], 3: [1] } }, 1, 1, [2, 3]],
+  ['an isolated leader hands over to a follower that reaches it', {}, { unreachable: { 1: [2, 3], 2: [1] } }, 2, 3, []],
+  ['a follower is no successor once a broker of its host has reported the leader', { replicas: [1, 4], isr: [1, 4] }, { ...TWO_HOSTS, unreachable: { 3: [1, 2] } }, 1, 1, []],
+  ['a preferred replica that cannot reach the leader is not elected', { replicas: [2, 1, 3] }, { unreachable: { 2: [1] } }, 2, 1, [2]],
   ['an isolated leader stays if it is alone in sync', { isr: [1] }, { unreachable: { 1: [2, 3] } }, 1, 1, []],
   ['an isolated leader stays if only it can commit', PAIR, { unreachable: { 1: [2, 3] } }, 2, 1, []],
   ['a topic that brokers write moves off both ends of a cut', {}, { configs: DEAD_LETTERS, unreachable: { 1: [2] } }, 2, 3, []],
@@ -86,13 +91,34 @@ for (const [rule, fields, cluster, minInSyncReplicas, leader, dispensable] of PA
     const next = written(image, plan(image))
     const cuts = LinkCuts.of(image)!
     assert.deepEqual(
-      [partitionIn(next).leader, cuts.dispensableFollowers(1, { topicId: TOPIC_ID, state, minInSyncReplicas })],
+      [partitionIn(next).leader, cuts.dispensableFollowers({ topicId: TOPIC_ID, state, minInSyncReplicas })],
       [leader, dispensable],
     )
     assert.deepEqual(partitionIn(next).isr, state.isr)
     assert.deepEqual([plan(next), planBalanceLeaders(next, config)], [[], []], 'The leadership stays there')
   })
 }
+
+test('a leader should yield only if it gives way, and all its successors are cut off from it', () => {
+  const shouldYield = (unreachable: NonNullable<Cluster['unreachable']>): boolean => {
+    const image = clusterImage([{}], { unreachable })
+    return LinkCuts.of(image)!.shouldYield({ topicId: TOPIC_ID, state: partitionIn(image), minInSyncReplicas: 2 })
+  }
+  assert.equal(shouldYield({ 2: [1], 3: [1] }), true)
+  assert.equal(shouldYield({ 2: [1] }), false)
+  assert.equal(shouldYield({ 1: [2, 3] }), false)
+  assert.equal(shouldYield({ 1: [2, 3], 2: [1] }), false)
+})
+
+test('a coordinator moves although its leader has not yielded', () => {
+  const image = clusterImage([PAIR], { ...TWO, unreachable: { 2: [1] } })
+  const partition = { topicId: TOPIC_ID, state: partitionIn(image), minInSyncReplicas: 1 }
+  const moves = (name: string): boolean => {
+    const topicsById = new Map([[TOPIC_ID, { ...image.topicsById.get(TOPIC_ID)!, name }]])
+    return LinkCuts.of({ ...image, topicsById })!.isPassedOver(1, partition)
+  }
+  assert.deepEqual([moves('t'), moves('__transaction_state')], [false, true])
+})
 
 test('a changed partition is reconciled only during a cut', () => {
   const isNeeded = (cluster: Cluster): boolean => {

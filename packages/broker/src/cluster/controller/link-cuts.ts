@@ -4,7 +4,8 @@
  * asks who must leave its ISR, and every broker asks who may be the controller. Nothing is stored.
  *
  * Invariant: a cut causes only elections within the ISR, and shrinks that leave `min.insync.replicas`. So a wrong
- * verdict on a link loses no committed record.
+ * verdict on a link loses no committed record. A replica that cannot reach a live leader succeeds it only if the leader
+ * has yielded the partition, so the records with `acks=1` since the cut are kept too.
  */
 import {
   AUDIT_MARK,
@@ -12,6 +13,7 @@ import {
   isEligible,
   isInternalTopic,
   type MetadataImage,
+  type PartitionImage,
   requiredInSync,
   type Uuid,
 } from '@ottla/metadata'
@@ -24,8 +26,12 @@ interface Cut {
   readonly to: number
 }
 
+interface LedPartition extends DemotablePartition {
+  readonly state: PartitionImage
+}
+
 /** The penalties of a candidate. Each outweighs those before it, and the lowest sum is preferred. */
-const PENALTY = { hasCut: 1, isIsolated: 2, cannotCommit: 4 }
+const PENALTY = { hasCut: 1, isIsolated: 2, cannotCommit: 4, lacksRecords: 8 }
 /** The settings of the topics that brokers write themselves, as they do the internal topics. */
 const WRITTEN_BY_BROKERS = [AUDIT_MARK, 'errors.deadletterqueue.group.enable']
 
@@ -36,6 +42,9 @@ export class LinkCuts {
   readonly #live: ReadonlySet<number>
   /** The brokers at either end of a cut between two brokers that are not isolated. */
   readonly #ends: ReadonlySet<number>
+  readonly #domainOf: ReturnType<typeof failureDomains>
+  /** All cuts, by the broker that cannot be reached. */
+  readonly #incoming: ReadonlyMap<number, readonly Cut[]>
 
   /** Returns null if no link is cut, as is usual. */
   static of(image: MetadataImage): LinkCuts | null {
@@ -49,6 +58,8 @@ export class LinkCuts {
   private constructor(image: MetadataImage, live: ReadonlySet<number>, all: readonly Cut[]) {
     this.#image = image
     this.#live = live
+    this.#domainOf = failureDomains(image)
+    this.#incoming = Map.groupBy(all, ({ to }) => to)
     let cuts = all
     const leaderships = leadershipsByHost(image)
     for (let id = this.#mostIsolated(cuts, leaderships); id !== null; id = this.#mostIsolated(cuts, leaderships)) {
@@ -70,21 +81,41 @@ export class LinkCuts {
    * Whether another ISR member should lead instead. A single cut moves only the partitions whose leaders must talk to
    * every broker, and those that would otherwise have too few replicas.
    */
-  isPassedOver(id: number, partition: DemotablePartition): boolean {
-    const servesBrokers = this.#servesBrokers(partition.topicId)
-    const penaltyOf = (one: number): number =>
-      this.#penaltyOf(one, { servesBrokers }) + (this.#canCommit(one, partition) ? 0 : PENALTY.cannotCommit)
-    const own = penaltyOf(id)
-    return own > 0 && partition.state.isr.some((other) => this.#live.has(other) && penaltyOf(other) < own)
+  isPassedOver(id: number, partition: LedPartition): boolean {
+    const { leader, index } = partition.state
+    const isYielded = this.#image.sessions.get(leader)?.yielded?.get(partition.topicId)?.has(index) === true
+    return this.#isPassedOver(id, partition, { isYielded })
+  }
+
+  /** Whether the leader should give way, but only to a replica that cannot reach it. */
+  shouldYield(partition: LedPartition): boolean {
+    const { leader } = partition.state
+    if (!this.#incoming.has(leader)) return false
+    const isReplaced = (isYielded: boolean): boolean => this.#isPassedOver(leader, partition, { isYielded })
+    return isReplaced(true) && !isReplaced(false)
   }
 
   /**
    * Returns the ISR members that the leader should do without, because they cannot reach it. A leader that is about to
    * be replaced keeps them all, because one of them may be its successor.
    */
-  dispensableFollowers(leader: number, partition: DemotablePartition): number[] {
+  dispensableFollowers(partition: LedPartition): number[] {
+    const { leader } = partition.state
     const cut = partition.state.isr.filter((id) => this.#isCut({ from: id, to: leader }))
     return cut.length > 0 && this.#canCommit(leader, partition) && !this.isPassedOver(leader, partition) ? cut : []
+  }
+
+  #isPassedOver(id: number, partition: LedPartition, { isYielded }: { isYielded: boolean }): boolean {
+    const { leader, isr } = partition.state
+    const servesBrokers = this.#servesBrokers(partition.topicId)
+    // A coordinator answers only for committed records, and its successor repeats the others.
+    const mayLoseTail = isYielded || isInternalTopic(this.#image.topicsById.get(partition.topicId)?.name ?? '')
+    const penaltyOf = (one: number): number =>
+      this.#penaltyOf(one, { servesBrokers }) +
+      (this.#canCommit(one, partition) ? 0 : PENALTY.cannotCommit) +
+      (!mayLoseTail && this.#mayLackRecords(one, leader) ? PENALTY.lacksRecords : 0)
+    const own = penaltyOf(id)
+    return own > 0 && isr.some((other) => this.#live.has(other) && penaltyOf(other) < own)
   }
 
   #penaltyOf(id: number, { servesBrokers }: { servesBrokers: boolean }): number {
@@ -95,6 +126,12 @@ export class LinkCuts {
   #canCommit(leader: number, { state, minInSyncReplicas }: DemotablePartition): boolean {
     const reaching = state.isr.filter((id) => this.#live.has(id) && !this.#isCut({ from: id, to: leader }))
     return reaching.length >= requiredInSync(state, minInSyncReplicas)
+  }
+
+  /** The brokers of a host lose a link together, but each reports it in its own commit. */
+  #mayLackRecords(id: number, leader: number): boolean {
+    const cuts = this.#incoming.get(leader) ?? []
+    return id !== leader && cuts.some(({ from }) => this.#domainOf(from) === this.#domainOf(id))
   }
 
   #isCut({ from, to }: Cut): boolean {
@@ -113,7 +150,7 @@ export class LinkCuts {
    * and then against the host that leads fewer partitions, such as a new one with wrong credentials.
    */
   #mostIsolated(cuts: readonly Cut[], leaderships: ReadonlyMap<string | number, number>): number | null {
-    const domainOf = failureDomains(this.#image)
+    const domainOf = this.#domainOf
     const otherHosts = new Set(this.#live.difference(this.isolated).values().map(domainOf)).size - 1
     const incoming = Map.groupBy(cuts, ({ to }) => to)
     const outgoing = Map.groupBy(cuts, ({ from }) => from)

@@ -25,6 +25,7 @@ import {
   type MetadataStore,
   type MetadataWatcher,
   retryWhileUnavailable,
+  type SessionImage,
   type Snapshot,
   type StoreRetryOptions,
   sessionKey,
@@ -65,8 +66,8 @@ export interface RegistrationOptions {
    * registration.
    */
   readonly session: LeasedSession
-  /** The brokers that this one cannot reach, in ascending order (peer-watch.ts). */
-  readonly unreachable?: () => readonly number[]
+  /** What the session key says about cut links. An unchanged state must be listed in the same order. */
+  readonly cuts?: () => Pick<SessionImage, 'unreachable' | 'yielded'>
   /** Called each time the broker acquires a session. */
   readonly onSession: () => void
   /**
@@ -164,7 +165,7 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Publishes the state of the disks, and the unreachable brokers. The caller repeats the call every second, which
+   * Publishes the state of the disks, and that of the links. The caller repeats the call every second, which
    * retries a failed update, and releases a lease that was still being granted when the disks began to hang.
    */
   setDiskState(state: DiskState): void {
@@ -374,12 +375,12 @@ export class Registration implements AsyncDisposable {
   }
 
   get #sessionText(): string {
-    const { broker, unreachable } = this.#options
+    const { broker, cuts } = this.#options
     return encodeSession({
       incarnation: broker.incarnation,
       stopping: this.#isStopping,
       cannotWrite: this.#cannotWrite,
-      unreachable: unreachable?.() ?? [],
+      ...cuts?.(),
     })
   }
 

@@ -103,6 +103,9 @@ export class LeaderRole {
   #isOver = false
   /** The log end offset for which the followers' fetches were last woken. */
   #announcedOffset = -1
+  /** The base offset of the last batch whose producer does not wait for the followers. */
+  #lastUnawaitedOffset = -1
+  #isYielding = false
 
   /** The caller must call `advance` next. */
   constructor(partition: LedPartition, { ports, highWatermark, reserve }: LeaderRoleOptions) {
@@ -208,7 +211,7 @@ export class LeaderRole {
   get #acknowledgesOnlyCommitted(): boolean {
     const { slow, hung } = this.#ports.successorRequests
     const mayBeDemoted = slow.isOpen && canSpareSlowReplica(this.#image, this.#rules.minInSyncReplicas)
-    const mayBeReplaced = mayBeDemoted || hung.isOpen || this.#checkTransfer() === 'unknown'
+    const mayBeReplaced = mayBeDemoted || hung.isOpen || this.#isYielding || this.#checkTransfer() === 'unknown'
     return mayBeReplaced && !this.#epochState.isAloneInSync && !this.isUnderMinIsr
   }
 
@@ -314,6 +317,7 @@ export class LeaderRole {
 
   /** Must be called for each appended batch. Notifies the request's waiter when the batch satisfies its `acks`. */
   appended(request: AckRequest, baseOffset: number): void {
+    if (request.acks === 0 || request.acks === 1) this.#lastUnawaitedOffset = baseOffset
     // Without followers, the fsync alone commits this batch, so no write callback is needed.
     const isCommittedBySync = request.acks === -1 && !this.#log.isCaching
     if (!isCommittedBySync || !this.#epochState.isAlone) this.#log.reportWrite()
@@ -540,17 +544,27 @@ export class LeaderRole {
     if (demoted !== undefined && !this.hasProposal) this.#propose(this.#epochState.proposeWithout(demoted))
   }
 
-  /**
-   * Proposes removing one follower that cannot reach this broker, without waiting for `replica.lag.time.max.ms`. A
-   * follower that fetches again stays, although its report may not have been withdrawn yet.
-   */
-  dropCutFollower(cuts: Pick<LinkCuts, 'dispensableFollowers'>): void {
-    const { brokerId, clock } = this.#ports
+  /** Whether a follower that cannot reach this broker may take over, because it lacks no acknowledged record. */
+  get isYielding(): boolean {
+    return this.#isYielding
+  }
+
+  /** Yields the partition, or else does without the followers that are cut off. Null: no link is cut any more. */
+  adaptToCuts(cuts: LinkCuts | null): void {
     const { minInSyncReplicas } = this.#rules
-    const { topicId } = this.#partition
-    const dispensable = cuts.dispensableFollowers(brokerId, { topicId, state: this.#image, minInSyncReplicas })
+    const partition = { topicId: this.#partition.topicId, state: this.#image, minInSyncReplicas }
+    const losesNothing = this.#isYielding || this.#lastUnawaitedOffset < this.#highWatermark.offset
+    this.#isYielding = losesNothing && cuts?.shouldYield(partition) === true
+    if (cuts !== null && !this.#isYielding) this.#dropCutFollower(cuts.dispensableFollowers(partition))
+  }
+
+  /**
+   * Proposes removing one of these followers, without waiting for `replica.lag.time.max.ms`. A follower that fetches
+   * again stays, although its report may not have been withdrawn yet.
+   */
+  #dropCutFollower(dispensable: readonly number[]): void {
     if (dispensable.length === 0 || this.hasProposal) return
-    const unresponsive = this.#epochState.unresponsiveFollowers(clock.monotonicMs())
+    const unresponsive = this.#epochState.unresponsiveFollowers(this.#ports.clock.monotonicMs())
     const cut = dispensable.find((id) => unresponsive.includes(id) || this.#epochState.syncedOffsetOf(id) < 0)
     if (cut !== undefined) this.#propose(this.#epochState.proposeWithout(cut))
   }

@@ -2,11 +2,12 @@
  * Manages replication for this broker's partitions: runs the fetchers for follower replicas, proposes ISR changes for
  * leader replicas, and detects lagging or dead followers.
  */
+import { getOrInsert } from '@ottla/base'
 import type { Network } from '@ottla/base/network'
 import type { WithProbes } from '@ottla/base/probes'
 import { pause, type Timer, type Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
-import { isEligible, type MetadataImage } from '@ottla/metadata'
+import { isEligible, type MetadataImage, type Uuid } from '@ottla/metadata'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { FailedLog } from '../../cluster/commands/partition-commands.ts'
 import { Demotions } from '../../cluster/controller/demotions.ts'
@@ -151,16 +152,17 @@ export class Replication implements AsyncDisposable {
     this.#fetchers.endIdle()
     this.#demotions = Demotions.of(this.#options.image())
     this.#dropDemotedFollowers()
+    const wasCut = this.#cuts !== null
     this.#cuts = LinkCuts.of(this.#options.image())
-    this.#dropCutFollowers()
+    if (wasCut || this.#cuts !== null) this.#adaptToCuts()
   }
 
   /** Repeats while a link is cut, because a log may still be opening, or another proposal may be pending. */
-  readonly #dropCutFollowers = (): void => {
+  readonly #adaptToCuts = (): void => {
+    if (this.#isOver) return
     const cuts = this.#cuts
-    if (cuts === null || this.#isOver) return
-    for (const partition of this.#options.all()) if (!partition.isOffline) partition.leaderRole?.dropCutFollower(cuts)
-    this.#scheduleRecheck(this.#dropCutFollowers)
+    for (const partition of this.#options.all()) if (!partition.isOffline) partition.leaderRole?.adaptToCuts(cuts)
+    if (cuts !== null) this.#scheduleRecheck(this.#adaptToCuts)
   }
 
   #dropDemotedFollowers(): void {
@@ -198,6 +200,14 @@ export class Replication implements AsyncDisposable {
       this.#watchFollowers()
     })
   }
+}
+
+/** See `SessionImage.yielded`. */
+export function yieldedOf(partitions: Iterable<Partition>): ReadonlyMap<Uuid, ReadonlySet<number>> {
+  const yielded = new Map<Uuid, Set<number>>()
+  for (const { leaderRole, topicId, image } of partitions)
+    if (leaderRole?.isYielding) getOrInsert(yielded, topicId, () => new Set<number>()).add(image.index)
+  return yielded
 }
 
 interface DeadFollowerWatchOptions {
