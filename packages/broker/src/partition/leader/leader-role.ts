@@ -211,7 +211,7 @@ export class LeaderRole {
   get #acknowledgesOnlyCommitted(): boolean {
     const { slow, hung } = this.#ports.successorRequests
     const mayBeDemoted = slow.isOpen && canSpareSlowReplica(this.#image, this.#rules.minInSyncReplicas)
-    const mayBeReplaced = mayBeDemoted || hung.isOpen || this.#isYielding || this.#checkTransfer() === 'unknown'
+    const mayBeReplaced = this.#isYielding || mayBeDemoted || hung.isOpen || this.#checkTransfer() === 'unknown'
     return mayBeReplaced && !this.#epochState.isAloneInSync && !this.isUnderMinIsr
   }
 
