@@ -119,6 +119,7 @@ export {
   NO_CONTROLLER,
   NO_LEADER,
   type PartitionImage,
+  type SessionImage,
   type PartitionsDocument,
   partitionOf,
   requiredInSync,

@@ -22,7 +22,8 @@ import { ServiceHost } from './service-host.ts'
 const SECRET = 's'.repeat(32)
 const SIGNED = `Bearer ${gatewayToken({ secret: SECRET, expiresInMs: 3_600_000, write: ['orders'] })}`
 const REGISTER = '/registry/subjects/orders-value/versions'
-const PRODUCE = '/topics/orders/records'
+/** Without `raw`, the gateway would look up the topic's schema, which needs its own permission here. */
+const PRODUCE = '/topics/orders/records?raw=value'
 const BODY = JSON.stringify({ schema: '"string"' })
 const basic = (user: string): string => `Basic ${btoa(`${user}:pw`)}`
 
