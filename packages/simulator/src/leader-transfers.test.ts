@@ -260,6 +260,32 @@ for (const intervalMs of [20, 100]) {
   })
 }
 
+for (const syncMs of [150, 400]) {
+  test(`followers that always need about ${syncMs} ms do not stall a producer that pipelines to many partitions`, async () => {
+    await using transfer = await Transfer.start()
+    const { cluster, client, replicas, spare } = transfer
+    const { time } = cluster
+    const followers = [replicas[1], replicas[2], spare]
+    const assignments = [...followers, ...followers].map((id) => [replicas[0], id])
+    await time.until(createTopics(client, [{ name: 'many', assignments }]))
+    await time.run(2000)
+    // The partitions commit at different times, so one of them has always waited for long.
+    for (const [at, id] of followers.entries()) cluster.delaySyncs(id, () => syncMs * (1 + at / 5))
+    using connection = await time.until(transfer.connect())
+    const count = 600
+    for (let number = 0; number < count; number++) {
+      const records = batchOf({ records: [{ value: `${number}`, timestampMs: time.wallMs() }] })
+      const topicData = [{ name: 'many', partitionData: [{ index: number % assignments.length, records }] }]
+      connection.send(Produce, PRODUCE_VERSION, { acks: -1, timeoutMs: 30_000, topicData })
+      await time.run(10)
+    }
+    const sentMs = time.monotonicMs()
+    for (let number = 0; number < count; number++) await time.until(connection.receive(Produce, PRODUCE_VERSION))
+    const lagMs = time.monotonicMs() - sentMs
+    assert.ok(lagMs < 3 * syncMs, `the last batch waited ${lagMs} ms`)
+  })
+}
+
 test('a demotion loses no batch with acks=1 if the successor stalls', async (t) => {
   await using transfer = await Transfer.start({ settings: DEMOTING })
   const { cluster, replicas } = transfer

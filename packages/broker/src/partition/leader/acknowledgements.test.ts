@@ -325,9 +325,17 @@ for (const writeCaching of [false, true]) {
     assert.deepEqual([await isStalledAfter(99), await isStalledAfter(1)], [false, true])
     assert.equal(endedCount, writeCaching ? 3 : 2)
     acknowledgements.committed(log.logEndOffset)
-    assert.deepEqual([await isStalledAfter(500), await isStalledAfter(100)], [false, true], 'after a pause')
+    const afterPause = [await isStalledAfter(500), await isStalledAfter(299), await isStalledAfter(1)]
+    assert.deepEqual(afterPause, [false, false, true], 'after a pause, and a commit that took 100 ms')
     acknowledgements.fail(new Error('deposed'))
     await parts.time.settle()
     assert.equal(endedCount, writeCaching ? 5 : 4)
+    for (let count = 0; count < 4; count++) {
+      await isStalledAfter(0)
+      acknowledgements.committed(log.logEndOffset)
+    }
+    await isStalledAfter(0)
+    await sync()
+    assert.equal(await isStalledAfter(100), true, 'after some fast commits')
   })
 }

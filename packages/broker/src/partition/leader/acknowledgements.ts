@@ -9,8 +9,17 @@ import { ProtocolError } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
 import type { AckRequest, BatchWaiter } from './partition-requests.ts'
 
-/** If the high watermark stands still for this long while producers wait for it, the partition is stalled. */
-const STALLED_MS = 100
+/**
+ * A partition is stalled if its high watermark stands still for this long, and for several times as long as usual, while
+ * producers wait for it. Where replication is always slow, a fixed limit would hold a connection for one partition after
+ * another.
+ */
+const STALLED_MS_MIN = 100
+const STALLED_FACTOR = 3
+/** A longer wait was a stall, and does not count as usual. */
+const USUAL_WAIT_MS_MAX = 2_000
+/** The factor by which a long wait counts less with each commit. */
+const USUAL_WAIT_DECAY = 0.75
 
 interface AcknowledgementsOptions {
   readonly log: Log
@@ -36,6 +45,8 @@ export class Acknowledgements {
   /** Since when producers have waited for the commit of `#waitingOffset`. Their timeouts do not reset it. */
   #waitingSinceMs: number | null = null
   #waitingOffset = 0
+  /** The longest recent wait for an advance of the high watermark. */
+  #usualWaitMs = 0
   #stall: Deferred<void> | null = null
 
   constructor(options: AcknowledgementsOptions) {
@@ -126,7 +137,8 @@ export class Acknowledgements {
   /** A wait for the leader's own disk is no stall, because further batches would then miss its next fsync. */
   #isStalled(sinceMs: number): boolean {
     const awaitsFollowers = this.#log.isCaching || this.#log.syncedOffset > this.#waitingOffset
-    return awaitsFollowers && this.#clock.monotonicMs() >= sinceMs + STALLED_MS
+    const limitMs = Math.max(STALLED_MS_MIN, STALLED_FACTOR * this.#usualWaitMs)
+    return awaitsFollowers && this.#clock.monotonicMs() >= sinceMs + limitMs
   }
 
   /** Called when the leader's `acksOneOffset` may have advanced. */
@@ -143,6 +155,10 @@ export class Acknowledgements {
   committed(offset: number): void {
     this.#uncommitted?.passed(offset)
     this.#waitingOffset = offset
+    if (this.#waitingSinceMs !== null) {
+      const waitMs = this.#clock.monotonicMs() - this.#waitingSinceMs
+      if (waitMs <= USUAL_WAIT_MS_MAX) this.#usualWaitMs = Math.max(waitMs, USUAL_WAIT_DECAY * this.#usualWaitMs)
+    }
     this.#endStall()
   }
 
