@@ -38,10 +38,13 @@ import { isMemoryShort, memoryPools } from './memory-pools.ts'
 import { openStorage } from './open-storage.ts'
 import type { WaitingProbes } from './waiting-probes.ts'
 
-/** How long a stopping broker waits for other brokers to take over the partitions that it leads. */
+/**
+ * How long a stopping broker waits for other brokers to take over the partitions that it leads. This includes the drain,
+ * so that the stop fits the grace period of its supervisor.
+ */
 const LEAVE_TIMEOUT_MS = 30_000
 /**
- * Before that, it waits for stalled followers. One that hangs leaves the ISR when its session has expired, so the wait
+ * The drain waits for stalled followers. One that hangs leaves the ISR when its session has expired, so the wait
  * lasts a session and this margin.
  */
 const DRAIN_MARGIN_MS = 3_000
@@ -161,13 +164,14 @@ async function leave(parts: Assembly, registration: Registration): Promise<void>
   const led = [...partitions.all()].filter(({ isLeader }) => isLeader)
   const written = led.filter(({ traffic }) => traffic.inBytes > 0)
   parts.lifetime.onShutdownStep?.('other brokers to take over the partitions')
+  const endMs = ports.clock.monotonicMs() + LEAVE_TIMEOUT_MS
   await drainForStop(led, {
     ...ports,
     timeoutMs: Math.min(config().int('broker.session.timeout.ms') + DRAIN_MARGIN_MS, DRAIN_MS_MAX),
     mayMove: ({ image: { isr } }) =>
       registration.session.isLive && isr.some((id) => id !== brokerId && isEligible(image(), id)),
   })
-  await registration.leave(LEAVE_TIMEOUT_MS)
+  await registration.leave(Math.max(endMs - ports.clock.monotonicMs(), LEAVE_TIMEOUT_MS - DRAIN_MS_MAX))
   const hasMoved = written.some(({ image: { leader } }) => leader !== brokerId && isEligible(image(), leader))
   if (hasMoved && limits.hasClients(config())) await ports.timers.sleep(REDIRECT_MS)
 }

@@ -113,6 +113,7 @@ test('a stop holds batches only once the earlier ones are committed, and then un
     lagging.highWatermark = 10
     committed.log = { logEndOffset: 11, releasedOffset: 11 }
   })
+  time.after(2999, () => seen.push(held()))
   time.after(7999, () => {
     seen.push(held())
     committed.highWatermark = 11
@@ -125,8 +126,18 @@ test('a stop holds batches only once the earlier ones are committed, and then un
   committed.leaderRole.transferHold.begin(1000)
   assert.deepEqual(
     [...seen, held()].map((one) => one.map(Number).join('')),
-    ['000', '110', '110', '000', '010'],
+    ['000', '110', '010', '110', '000', '010'],
   )
+})
+
+test('an upload that hangs during a stop holds the other partitions only briefly', async () => {
+  const { time, lagging, stop, held } = stopping()
+  Object.assign(lagging, { highWatermark: 10, batchHold: { hasAdmitted: true } })
+  let seen: boolean[] = []
+  time.after(1001, () => {
+    seen = held()
+  })
+  assert.deepEqual([await stop(), seen], [12_000, [true, false, false]])
 })
 
 test('a stop gives up at its timeout without a hold', async () => {

@@ -23,6 +23,8 @@ const HOLD_MS_MAX = 12_000
 const HOLD_INTERVAL_MS_MIN = 30_000
 /** How long a stopping broker continues to hold after its own drain, for the controller's request. */
 const STOP_HOLD_MS = 3_000
+/** How long a drained partition stays held while the stop waits for another one, such as one whose upload hangs. */
+const DRAINED_HOLD_MS = 1_000
 const DRAIN_CHECK_MS = 2
 
 /** The hold of one leader role. It ends with the role. */
@@ -126,7 +128,12 @@ export async function drainForStop<Led extends LedPartition>(
   if (!(await waitForAll(ends, { ...time, isWaiting: isBehind }))) return
   const held = partitions.filter(helps).map((partition) => ({ partition, drain: new Drain(partition) }))
   for (const { partition } of held) partition.leaderRole!.transferHold.holdFor(timeoutMs)
-  await waitForAll(held, { ...time, isWaiting: ({ partition, drain }) => drain.isWaiting() && helps(partition) })
+  const isDraining = ({ partition, drain }: (typeof held)[number]): boolean => {
+    if (drain.isWaiting() && helps(partition)) return true
+    partition.leaderRole?.transferHold.holdFor(DRAINED_HOLD_MS)
+    return false
+  }
+  await waitForAll(held, { ...time, isWaiting: isDraining })
   for (const { partition } of held) partition.leaderRole?.transferHold.holdFor(STOP_HOLD_MS)
 }
 
