@@ -80,6 +80,35 @@ test('no delayed commit of an earlier connection rewinds the offset, but a retry
   assert.deepEqual([await readOffset(earlier), await commitOutcome(earlier), await readOffset(earlier)], [9, 'NONE', 6])
 })
 
+test('a consumer that has rewound gets its commits stored on an earlier connection, although it repeats none', async () => {
+  await using fixture = await start()
+  using earlier = await fixture.connect()
+  using later = await fixture.connect()
+  sendCommit(later, { groupId: 'a', offset: 99 })
+  assert.equal(await commitOutcome(later), 'NONE')
+  for (let offset = 1; offset <= 15; offset++) {
+    sendCommit(earlier, { groupId: 'a', offset })
+    await commitOutcome(earlier)
+    await fixture.time.run(100)
+  }
+  sendRead(earlier, 'a')
+  assert.equal(await readOffset(earlier), 15)
+})
+
+test('two delayed commits with the same offset do not rewind it', async (t) => {
+  await using fixture = await start()
+  using earlier = await fixture.connect()
+  using later = await fixture.connect()
+  sendCommit(later, { groupId: 'a', offset: 9 })
+  assert.equal(await commitOutcome(later), 'NONE')
+  for (const offset of [5, 5]) sendCommit(earlier, { groupId: 'a', offset })
+  for (let count = 0; count < 2; count++) await commitOutcome(earlier)
+  sendRead(later, 'a')
+  const offset = await readOffset(later)
+  t.todo('Two delayed commits with the same offsets can rewind a group')
+  assert.equal(offset, 9)
+})
+
 test('each read shows the last accepted commit before it, and so does a restarted broker', async () => {
   await eachWalk({ file: import.meta.url, count: IS_NIGHTLY ? 60 : 4 }, async (walk) => {
     let fixture = await start()

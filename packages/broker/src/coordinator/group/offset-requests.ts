@@ -96,7 +96,7 @@ export function commitOffsets(owner: OffsetOwner, { request, caller, ticket }: C
   const by = memberId === '' ? [caller.clientId, caller.clientHost] : [memberId]
   const isOutsider = request.generationIdOrMemberEpoch < 0
   const isFirst = isOutsider && owner.staleRequests.isFirst(committerOf(groupId, by), caller)
-  const rejection = error ?? staleCommitError(owner, { groupId, topics, by, caller })
+  const rejection = error ?? staleCommitError(owner, { groupId, topics, by, caller, nowMs })
   if (rejection !== null) return step({ responses: [respond(ticket, rejectedCommit(request, rejection))] })
   const metadataLengthMax = owner.environment.settings(groupId).offsetMetadataBytesMax
   const { records, reply } = owner.offsets.commit({ groupId, topics, retentionTimeMs, metadataLengthMax, check }, nowMs)
@@ -131,6 +131,7 @@ interface RequestedCommit {
   /** Identifies the sender within the group. */
   readonly by: readonly (string | number)[]
   readonly caller: Caller
+  readonly nowMs: number
   /** The producer of the transaction that the commit belongs to. */
   readonly producerId?: number
 }
@@ -140,8 +141,8 @@ interface RequestedCommit {
  * this error.
  */
 function staleCommitError({ staleRequests, offsets }: OffsetOwner, sent: RequestedCommit): ErrorName | null {
-  const { groupId, topics, by, caller, producerId } = sent
-  const rewinding = offsets.wouldRewind(groupId, topics, producerId) ? digestOf(topics) : null
+  const { groupId, topics, by, caller, producerId, nowMs } = sent
+  const rewinding = offsets.wouldRewind(groupId, topics, producerId) ? { digest: digestOf(topics), nowMs } : null
   const isRejected = staleRequests.isRejected(committerOf(groupId, by), caller, rewinding)
   return isRejected ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
 }
@@ -169,7 +170,7 @@ export function commitInTransaction(
   // producer retries.
   const removal = topics.some(({ name }) => owner.offsets.isRemoving(name)) ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
   const rejection =
-    error ?? removal ?? staleCommitError(owner, { groupId, topics, by: [producerId], caller, producerId })
+    error ?? removal ?? staleCommitError(owner, { groupId, topics, by: [producerId], caller, producerId, nowMs })
   if (rejection !== null)
     return step({ responses: [respondWithError(ticket as Ticket<never>, new ProtocolError(rejection))] })
   const metadataLengthMax = owner.environment.settings(groupId).offsetMetadataBytesMax

@@ -8,7 +8,7 @@ import { StaleRequests } from './stale-requests.ts'
  */
 function rejections(...connections: number[]): boolean[] {
   const detector = new StaleRequests()
-  return connections.map((connectionId) => detector.isRejected('client', { connectionId }, 0))
+  return connections.map((connectionId) => detector.isRejected('client', { connectionId }, { digest: 0, nowMs: 0 }))
 }
 
 test('rejects stale duplicates from two different older connections, even if they arrive consecutively', () => {
@@ -50,7 +50,7 @@ test('rejects only a request that would undo a change of the same client', () =>
   ] as const
   assert.deepEqual(
     sent.map(([client, connectionId, wouldUndo]) =>
-      detector.isRejected(client, { connectionId }, wouldUndo ? 0 : null),
+      detector.isRejected(client, { connectionId }, wouldUndo ? { digest: 0, nowMs: 0 } : null),
     ),
     [false, false, false, true],
   )

@@ -5,7 +5,8 @@
  *
  * A client may also use several connections at once, so a request on an older connection is rejected only once. If the
  * client still uses that connection, it retries there and the retry is accepted. The next request of a pipelining client
- * is not a retry, so requests are told apart by a digest.
+ * is not a retry, so requests are told apart by a digest. A consumer's automatic commit is retried with newer offsets,
+ * so a connection that keeps sending after a rejection counts as retrying too.
  */
 import { BoundedMap } from '@ottla/base'
 import type { Caller } from './group.ts'
@@ -13,11 +14,26 @@ import type { Caller } from './group.ts'
 /** The maximum number of tracked clients. A bound is safe because only recent requests can be overtaken by a retry. */
 const CLIENTS_MAX = 10_000
 const REJECTED_REQUESTS_MAX = 8
+/** Delayed requests arrive together. A connection that still sends this long after its first rejection is in use. */
+const IN_USE_AFTER_MS = 1_000
+
+/** A request that would undo a change if it were stale. */
+export interface Undoing {
+  readonly digest: number
+  readonly nowMs: number
+}
+
+interface Rejection {
+  readonly connectionId: number
+  readonly digest: number
+  /** When the first request of this connection was rejected. */
+  readonly sinceMs: number
+}
 
 interface Client {
   readonly newest: number
   /** The requests that were rejected on older connections since the last request on the newest connection. */
-  readonly rejected: string[]
+  rejected: readonly Rejection[]
 }
 
 export class StaleRequests {
@@ -30,13 +46,13 @@ export class StaleRequests {
   }
 
   /**
-   * Whether to reject the request. `client` identifies the sender and the subject of its request. `undoing` is the
-   * request's digest if a stale duplicate would undo a change, and otherwise null.
+   * Whether to reject the request. `client` identifies the sender and the subject of its request. `undoing` is null
+   * if a stale duplicate would undo no change.
    */
-  isRejected(client: string, { connectionId }: Pick<Caller, 'connectionId'>, undoing: number | null): boolean {
+  isRejected(client: string, { connectionId }: Pick<Caller, 'connectionId'>, undoing: Undoing | null): boolean {
     const known = this.#clients.get(client)
     if (known !== undefined && connectionId < known.newest)
-      return undoing !== null && rejectOnce(known.rejected, `${connectionId} ${undoing}`)
+      return undoing !== null && rejectOnce(known, connectionId, undoing)
     this.#clients.set(client, { newest: connectionId, rejected: [] })
     return false
   }
@@ -46,9 +62,11 @@ export class StaleRequests {
  * Returns true the first time that it is called for a request. Several rejections are tracked, because stale duplicates
  * from several connections may arrive in succession.
  */
-function rejectOnce(rejected: string[], request: string): boolean {
-  const at = rejected.indexOf(request)
-  if (at >= 0) rejected.splice(at, 1)
-  else if (rejected.push(request) > REJECTED_REQUESTS_MAX) rejected.shift()
-  return at < 0
+function rejectOnce(client: Client, connectionId: number, { digest, nowMs }: Undoing): boolean {
+  const own = client.rejected.filter((one) => one.connectionId === connectionId)
+  const sinceMs = own[0]?.sinceMs ?? nowMs
+  const retried = nowMs - sinceMs >= IN_USE_AFTER_MS ? own : own.filter((one) => one.digest === digest)
+  if (retried.length > 0) client.rejected = client.rejected.filter((one) => !retried.includes(one))
+  else client.rejected = [...client.rejected, { connectionId, digest, sinceMs }].slice(-REJECTED_REQUESTS_MAX)
+  return retried.length === 0
 }
