@@ -244,6 +244,22 @@ test(
   }),
 )
 
+test('an acknowledgement whose response takes five seconds is reported as stored', (t) =>
+  onTwoBrokers(async (cluster) => {
+    const { join, received, counts } = await setUp(cluster)
+    await using consumer = join(8)
+    await cluster.time.sleep(2_300)
+    for (const host of ['own', 'other']) cluster.network.delay(host, 'client', () => 5_000)
+    received[0]!.accept()
+    const outcome = consumer.commit().then(() => 'stored', String)
+    await cluster.time.sleep(100)
+    for (const host of ['own', 'other']) cluster.network.delay(host, 'client', () => 0)
+    await cluster.time.sleep(15_000)
+    assert.equal(counts(), '11111111')
+    t.todo('A slow acknowledgement can be reported as failed although it is stored')
+    assert.equal(await outcome, 'stored')
+  })(t))
+
 for (const [when, isInFlight] of [
   ['after it has given up', false],
   ['while it gives up', true],
