@@ -3,7 +3,15 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { formats, openClient, TypedTopic } from '@ottla/client'
-import { createPartitions, createTopics, deleteAcls, deleteTopics, listGroupOffsets } from '@ottla/client/admin'
+import {
+  alterGroupOffsets,
+  createPartitions,
+  createTopics,
+  deleteAcls,
+  deleteTopics,
+  listGroupOffsets,
+  listTopics,
+} from '@ottla/client/admin'
 import {
   AssignedConsumer,
   BulkConsumer,
@@ -23,7 +31,7 @@ import { commandLine } from '../testing/cli-fixture.ts'
 const REPLAY = 'group replay-dead-letters g --topic dead'
 const JOINING = { group: 'g', topics: ['a', 'b'], from: 'beginning' } as const
 /** Also matches the replay topics. */
-const PATTERN = '(.*\\.)?[ab]'
+const PATTERN = '[ab]|__replays.*'
 const ALL = ['a 0 0 bad', 'a 0 1 good', 'a 1 0 bad', 'a 1 1 good', 'b 0 0 bad', 'b 0 1 good', 'b 1 0 bad', 'b 1 1 good']
 const BAD = ALL.filter((text) => text.endsWith('bad'))
 
@@ -236,7 +244,7 @@ test('a consumer that may not read its replay topic warns, and gets the replay o
     await start()
     await settle()
     assert.deepEqual(repaired(), BAD.slice(2))
-    assert.match(`${mock.calls.map((call) => call.arguments)}`, /may read the topic "__replays\.g\.\w+\.a"/)
+    assert.match(`${mock.calls.map((call) => call.arguments)}`, /may read the topic "__replays\.g\.\w+\.\w+"/)
     await deleteAcls(cluster.client, [aclOf(`* deny read topic ${replayTopicOf('g', 'a')}`)])
     await settle()
     assert.deepEqual(repaired(), BAD)
@@ -265,10 +273,10 @@ test(
 )
 
 /** Adds a dead letter of `g` from `a-0`, as Spring and Ottla 2 write it. */
-async function addForeignLetter({ producer }: Shop, value: string): Promise<void> {
+async function addForeignLetter({ producer }: Shop, value: string, key: string | null = null): Promise<void> {
   const origin = { topic: 'a', partition: Buffer.alloc(4), offset: Buffer.alloc(8), 'consumer-group': 'g' }
   const headers = Object.entries(origin).map(([name, value]) => ({ key: `kafka_dlt-original-${name}`, value }))
-  await producer.send('dead', { partition: 0, value, headers })
+  await producer.send('dead', { partition: 0, key, value, headers })
 }
 
 test(
@@ -333,3 +341,115 @@ test(
     assert.match(await ottla(/also read by the group audit\..*run: ottla (.*)/.exec(refusal)![1]!), /Sent 3 dead jobs/)
   }),
 )
+
+for (const protocol of ['classic', 'consumer'] as const)
+  test(
+    `with the ${protocol} protocol, a loop over a pattern reads no replay of another group, and does not prevent the next`,
+    onTwoBrokers(async (cluster) => {
+      const { start, settle, ottla } = await shop(cluster)
+      await start()
+      await settle()
+      await ottla(REPLAY)
+      const seen: string[] = []
+      const joining = { group: 'loop', pattern: PATTERN, from: 'beginning', protocol } as const
+      const consumer = await GroupConsumer.join(cluster.client, joining)
+      const loop = (async () => {
+        for await (const record of consumer.records()) seen.push(textOf(record))
+      })()
+      await settle()
+      assert.match(await ottla(REPLAY), /Replayed 4 /)
+      await settle()
+      await consumer.close()
+      await loop
+      assert.deepEqual(seen.sort(), ALL)
+    }),
+  )
+
+test(
+  'a replay topic matches no pattern for its original, and a replay is refused once another group reads it',
+  onTwoBrokers(async (cluster) => {
+    const { start, settle, ottla } = await shop(cluster)
+    assert.doesNotMatch(replayTopicOf('billing', 'shop.orders'), /shop|orders/)
+    await start()
+    await settle()
+    await ottla(REPLAY)
+    await settle()
+    const offsets = [{ topic: replayTopicOf('g', 'a'), partition: 0, offset: 0 }]
+    await alterGroupOffsets(cluster.client, 'archive', { offsets })
+    assert.match(await ottla(REPLAY, { code: 1 }), /also read by the stopped group archive\..*--reach group/s)
+    await ottla(`${REPLAY} --reach group`)
+  }),
+)
+
+test(
+  'a replay repeats no earlier one after the group has run for longer than the retention of offsets',
+  onTwoBrokers(
+    async (cluster) => {
+      const { state, start, settle, repaired, producer, ottla } = await shop(cluster)
+      await start()
+      await settle()
+      state.isFixed = true
+      await ottla(`${REPLAY} --delete-replayed`)
+      await cluster.time.sleep(180_000)
+      state.isFixed = false
+      await producer.send('a', { partition: 0, value: 'bad' })
+      await settle()
+      state.isFixed = true
+      await ottla(REPLAY)
+      await settle()
+      assert.deepEqual(repaired(), [...BAD, 'a 0 2 bad'].sort())
+    },
+    { 'offsets.retention.minutes': '2', 'offsets.retention.check.interval.ms': '10000' },
+  ),
+)
+
+test(
+  "another client's dead letter does not replace a newer value in a compacted topic unasked",
+  onTwoBrokers(async (cluster) => {
+    const fixture = await shop(cluster)
+    await fixture.ottla('topic alter a --set cleanup.policy=compact')
+    await addForeignLetter(fixture, 'old', 'sku')
+    assert.match(await fixture.ottla(REPLAY, { code: 1 }), /"a" is compacted.*--reach all/s)
+    assert.match(await fixture.ottla(`${REPLAY} --reach all`), /Replayed 1 /)
+  }),
+)
+
+test("a group that starts later reads no replay of another client's dead letter", (t: TestContext) =>
+  onTwoBrokers(async (cluster) => {
+    const fixture = await shop(cluster)
+    await addForeignLetter(fixture, 'bad')
+    await fixture.ottla(REPLAY)
+    const { seen } = await fixture.watch({ group: 'later' })
+    await fixture.settle()
+    t.todo('A later reader receives replayed dead letters of other clients')
+    assert.deepEqual(seen.sort(), ALL)
+  })(t))
+
+test("a client that matches all topics by itself finds no copies of a group's first replay", (t: TestContext) =>
+  onTwoBrokers(async (cluster) => {
+    const { start, settle, ottla } = await shop(cluster)
+    await start()
+    await settle()
+    await ottla(REPLAY)
+    const matched = (await listTopics(cluster.client)).filter(({ isInternal }) => !isInternal)
+    t.todo('A pattern for all topics in another client reads a replay')
+    assert.deepEqual(
+      matched.map(({ name }) => name),
+      ['a', 'b', 'dead'],
+    )
+  })(t))
+
+test('a consumer that may not describe its replay topic warns', (t: TestContext) =>
+  onTwoBrokers(async (cluster) => {
+    const { mock } = t.mock.method(process, 'emitWarning', () => {})
+    const { start, settle, ottla } = await shop(cluster)
+    const first = await start()
+    await settle()
+    await first.close()
+    await ottla(REPLAY)
+    await cluster.deny(`describe topic ${replayTopicOf('g', 'a')}`)
+    await start()
+    await settle()
+    t.todo('A consumer without any permission on its replay topic does not warn')
+    assert.match(`${mock.calls.map((call) => call.arguments)}`, /may read the topic "__replays/)
+  })(t))

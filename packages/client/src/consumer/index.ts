@@ -15,7 +15,6 @@ export { decodeSubscription } from './group/consumer-protocol.ts'
 export { type DeadLetterOptions, messageOf, type OriginalRecord, originalOf } from './group/dead-letters.ts'
 export { GroupStart } from './group/group-start.ts'
 export type { HandlerContext } from './group/handler-call.ts'
-export { awaits } from './group/known-topics.ts'
 export { type GroupPartition, type MemberIdentity, partitionKey } from './group/membership.ts'
 export type { RecordOrBatch } from './group/named-work.ts'
 export {
@@ -23,7 +22,6 @@ export {
   commitOnce,
   fetchAllOnce,
   fetchOnce,
-  fetchStateOnce,
   type GroupOffsets,
   type NewOffset,
 } from './group/offset-requests.ts'

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { alterGroupOffsets } from '../admin/group-offsets.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import { addDeadJobs, addDeadLetter } from '../testing/dead-jobs.ts'
 import { onTwoBrokers, reasonOf, SECOND, type TwoBrokers } from '../testing/two-brokers.ts'
@@ -141,5 +142,19 @@ test(
     assert.equal(outcomes.filter(({ status }) => status === 'fulfilled').length, 1)
     await retryDeadJobs(fixture.client, 'q')
     assert.deepEqual([await valuesIn(fixture, 'q'), (await countJobs(fixture.client, 'q')).dead], ['abcd', 0])
+  }),
+)
+
+test(
+  'dead jobs are requeued unasked only if no other group reads their topic',
+  onTwoBrokers(async (fixture) => {
+    const { client } = fixture
+    await addDeadJobs(client)
+    await alterGroupOffsets(client, 'alerts', { offsets: [{ topic: 'q.dead', partition: 0, offset: 0 }] })
+    await retryDeadJobs(client, 'q', { countMax: 1 })
+    await alterGroupOffsets(client, 'audit', { offsets: [{ topic: 'q', partition: 0, offset: 0 }] })
+    await assert.rejects(retryDeadJobs(client, 'q'), /"q" is also read by audit\. .*reach: 'all'/)
+    assert.equal(await valuesIn(fixture, 'q'), 'a')
+    assert.deepEqual(await retryDeadJobs(client, 'q', { reach: 'all' }), { retried: 3, kept: 0 })
   }),
 )

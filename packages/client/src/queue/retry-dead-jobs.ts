@@ -7,8 +7,11 @@
  * A log can be deleted only from its start, so the same transaction appends the letters that must stay. Its marker then
  * takes an offset of the dead-letter topic. The commit's metadata lists these offsets, so that they are not counted.
  */
+import { inParallel } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
 import { abortOf } from '../abort.ts'
+import { listGroups } from '../admin/groups.ts'
+import { hasError } from '../admin/link-access.ts'
 import { deleteRecords } from '../admin/records.ts'
 import { listShareOffsets } from '../admin/share-group-offsets.ts'
 import { describeTopics } from '../admin/topics.ts'
@@ -22,6 +25,7 @@ import { checkOptions } from '../option-names.ts'
 import type { RecordMetadata } from '../producer/delivery-reports.ts'
 import { sizeOf } from '../producer/producer-record.ts'
 import { Replay } from '../resend/replay.ts'
+import { mayReadTopics, readerOf } from '../resend/topic-reader.ts'
 import { deadLetterHeader, jobIn } from './dead-job.ts'
 import { type DeadRange, deadRanges, retryGroupOf, topicsOf } from './job-counts.ts'
 import { groupSettings } from './queue-setup.ts'
@@ -29,6 +33,8 @@ import { groupSettings } from './queue-setup.ts'
 export interface RetryDeadOptions {
   /** The maximum number of dead letters to retry, starting with the oldest in each partition. Default: all. */
   readonly countMax?: number
+  /** With `all`, the jobs are requeued even if another group reads the queue's topic, and so receives them again. */
+  readonly reach?: 'all'
   /** Aborts the call with the signal's reason. Jobs that were already moved stay in the queue. */
   readonly signal?: AbortSignal
 }
@@ -56,21 +62,43 @@ export async function retryDeadJobs(
   queue: string,
   options: RetryDeadOptions = {},
 ): Promise<RetriedJobs> {
+  checkOptions('Queue.retryDead', options)
+  if (options.reach !== 'all') await requireNoOtherGroup(client, queue, abortOf(options))
   const { error, ...moved } = await moveDeadJobs(client, queue, options)
   if (error !== null) throw error
   return moved
 }
 
+/** An application may rarely describe all groups, so only a group that is known to read a topic counts. */
+async function requireNoOtherGroup(client: Client, queue: string, abort: { signal?: AbortSignal }): Promise<void> {
+  const groups = (await listGroups(client, abort)).filter((one) => one.groupId !== queue && mayReadTopics(one))
+  if (groups.length === 0) return
+  for (const topic of topicsOf(queue, await listShareOffsets(new Coordinator(client, queue), abort))) {
+    const found = await inParallel(groups, (listing) => {
+      abort.signal?.throwIfAborted()
+      return readerOf(client, listing, topic).catch((error: unknown) => {
+        if (hasError(error, '_AUTHORIZATION_FAILED')) return null
+        throw error
+      })
+    })
+    const names = found.flatMap((one) => (one === null || typeof one === 'string' ? [] : [one.listing.groupId]))
+    if (names.length === 0) continue
+    throw new UsageError(
+      `Cannot retry the dead jobs of "${queue}" for it alone: "${topic}" is also read by ${names.join(', ')}. ` +
+        "If those groups may receive the jobs again, pass reach: 'all'",
+    )
+  }
+}
+
 /**
- * Like `retryDeadJobs`, but once a job has been retried, a failure is returned together with the counts. With `only`,
- * the other letters of that partition keep their order, and get new offsets.
+ * Like `retryDeadJobs`, for a caller that has looked for other readers. Once a job has been retried, a failure is
+ * returned together with the counts. With `only`, the other letters of that partition keep their order, and get new offsets.
  */
 export async function moveDeadJobs(
   client: Client,
   queue: string,
   { only, ...options }: RetryDeadOptions & { readonly only?: Position | undefined },
 ): Promise<RetriedJobs & { readonly error: Error | null }> {
-  checkOptions('Queue.retryDead', options)
   const { countMax = Number.MAX_SAFE_INTEGER } = options
   if (!Number.isSafeInteger(countMax) || countMax < 1)
     throw new RangeError(`Cannot retry ${countMax} dead jobs: countMax must be a positive integer`)

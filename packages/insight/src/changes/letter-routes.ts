@@ -21,6 +21,8 @@ export interface LetterRoutesOptions {
 const ADDED_BYTES_MAX = 1024
 /** How long a new topic may take to appear in the metadata. */
 const TOPIC_MS_MAX = 10_000
+const REMEDIES =
+  'If the group now runs such a consumer with deadLetters, replay with --reach group. Otherwise subscribe it to a topic of its own, and replay with --to TOPIC. If all readers may receive the records again, use --reach all'
 const MISSING = ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_TOPIC_EXCEPTION']
 
 export class LetterRoutes {
@@ -29,6 +31,7 @@ export class LetterRoutes {
   readonly #access: GroupAccess
   readonly #options: LetterRoutesOptions
   readonly #partitionCounts = new Map<string, Promise<number>>()
+  readonly #compacted = new Map<string, Promise<boolean>>()
   readonly #targets = new Map<string, Promise<string>>()
 
   constructor(access: GroupAccess, options: LetterRoutesOptions) {
@@ -51,6 +54,8 @@ export class LetterRoutes {
   ): Promise<Copy> {
     const key = JSON.stringify([original.group, original.topic, original.readsReplays])
     const topic = await getOrInsert(this.#targets, key, () => this.#targetOf(original, replay))
+    if (topic === original.topic && record.key != null && this.#options.reach !== 'all')
+      await this.#requireHistory(topic)
     const { partition = original.record.partition, headers = [] } = record
     return {
       topic,
@@ -67,6 +72,13 @@ export class LetterRoutes {
     if (reach === 'all') return topic
     if (group !== null && (readsReplays || reach === 'group')) {
       const name = replayTopicOf(group, topic)
+      const foreign =
+        reach === 'group' ? null : await otherReadersOf(this.#access, { group, topic: name, isOwn: true, signal })
+      if (foreign !== null)
+        throw new OtherReadersError(
+          `Cannot replay the dead letters of ${group} to that group alone: ${foreign}.\n` +
+            'Exclude __replays.* from the patterns of those groups. Then, or if they may receive the records, replay with --reach group',
+        )
       this.replayTopics.add(name)
       if (!dryRun) await this.#prepare(name, { group, topic, replay })
       return name
@@ -74,8 +86,20 @@ export class LetterRoutes {
     const others = await otherReadersOf(this.#access, { group, topic, signal })
     if (others === null) return topic
     throw new OtherReadersError(
-      `Cannot replay the dead letters of ${group ?? 'an unnamed group'} to that group alone: they were not written by Ottla 3 or later, and ${others}.\n` +
-        'If the group now runs such a consumer with deadLetters, replay with --reach group. Otherwise subscribe it to a topic of its own, and replay with --to TOPIC. If all readers may receive the records again, use --reach all',
+      `Cannot replay the dead letters of ${group ?? 'an unnamed group'} to that group alone: they were not written by Ottla 3 or later, and ${others}.\n${REMEDIES}`,
+    )
+  }
+
+  /** In a compacted topic, a copy would erase the newer value of its key, also for every reader that comes later. */
+  async #requireHistory(name: string): Promise<void> {
+    const isCompacted = await getOrInsert(this.#compacted, name, async () => {
+      const wanted = { names: ['cleanup.policy'], signal: this.#options.signal }
+      const [described] = await describeConfigs(this.#access.client, [{ type: 'topic', name }], wanted)
+      return described!.entries.some(({ value }) => value?.includes('compact'))
+    })
+    if (!isCompacted) return
+    throw new OtherReadersError(
+      `Cannot replay dead letters that were not written by Ottla 3 or later: "${name}" is compacted, so they would replace the newer values of their keys for all readers.\n${REMEDIES}`,
     )
   }
 

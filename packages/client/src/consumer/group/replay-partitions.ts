@@ -20,11 +20,15 @@ export interface ReplayPartitionsOptions {
   readonly client: Client
   readonly coordinator: Coordinator
   readonly partitions: OwnedPartitions
+  readonly hasPattern: boolean
+  readonly commit: (offsets: readonly NewOffset[]) => Promise<void>
   readonly signal: AbortSignal
 }
 
 /** How often the member looks for replays, in ms. A group with many offsets looks less often. */
 const LOOK_MS = { min: 2_000, perOffset: 20, max: 60_000 }
+/** How often the member commits its unchanged offsets in replay topics again. */
+const RENEW_MS = 60_000
 /** The replayed records whose explicit offsets are recognized. */
 const DELIVERED_RECORDS_MAX = 10_000
 
@@ -34,6 +38,7 @@ export class ReplayPartitions {
   /** For the offset after each delivered record, the offset after its copy in the replay topic. */
   readonly #delivered = new Map<string, NewOffset>()
   #isFollowing = false
+  #renewedMs = Number.NEGATIVE_INFINITY
 
   constructor(options: ReplayPartitionsOptions) {
     this.#options = options
@@ -46,7 +51,12 @@ export class ReplayPartitions {
     this.#isFollowing = true
   }
 
-  /** Whether the topic is one of this group's replay topics, which a pattern may match too. */
+  /** Whether the member takes the topic from its assignment. Kafka's coordinator matches replay topics to a pattern. */
+  isAssignable(topic: string): boolean {
+    return !(this.#options.hasPattern ? isReplayTopic(topic) : this.isOwn(topic))
+  }
+
+  /** Whether the topic is one of this group's replay topics. */
   isOwn(topic: string): boolean {
     return isReplayTopic(topic) && topic.startsWith(replayPrefixOf(this.#group))
   }
@@ -110,7 +120,26 @@ export class ReplayPartitions {
     partitions.remove(gone)
     for (const [topic, own] of Map.groupBy(announced, (one) => one.topic))
       if (this.#missing(own).length > 0 && (await this.#mayRead(topic))) this.#begin(this.#missing(own))
+    await this.#renew(announced)
     return offsets.length
+  }
+
+  /**
+   * The group does not subscribe to its replay topics, so their offsets would expire although it runs. The next replay
+   * would then deliver the earlier copies again.
+   */
+  async #renew(announced: readonly NewOffset[]): Promise<void> {
+    const { client, partitions, commit } = this.#options
+    const nowMs = client.ports.clock.monotonicMs()
+    if (nowMs - this.#renewedMs < RENEW_MS) return
+    const unchanged = announced.flatMap(({ topic, partition, offset }) => {
+      const progress = partitions.get({ topic, partition })?.progress
+      const isIdle = progress?.isReadable && progress.group.committedOffset === offset && !progress.group.needs(offset)
+      return isIdle && progress.group.transactionCount === 0 ? [{ topic, partition, offset }] : []
+    })
+    if (unchanged.length === 0) return
+    this.#renewedMs = nowMs
+    await commit(unchanged)
   }
 
   #begin(missing: readonly GroupPartition[]): void {

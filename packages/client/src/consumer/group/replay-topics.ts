@@ -9,7 +9,6 @@ const PREFIX = '__replays.'
 /** Marks a replayed dead letter. Its value is `TOPIC:OFFSET:TIMESTAMP` of the record that had failed. */
 const HEADER = 'ottla-replay'
 const GROUP_LENGTH_MAX = 64
-const TOPIC_LENGTH_MAX = 150
 
 const digestOf = (name: string): string => hash('sha256', name).slice(0, 8)
 
@@ -18,9 +17,9 @@ export function replayPrefixOf(group: string): string {
   return `${PREFIX}${group.replace(/[^\w.-]/g, '-').slice(0, GROUP_LENGTH_MAX)}.${digestOf(group)}.`
 }
 
+/** The name omits that of the topic, because another client's pattern such as `.*orders` would match it too. */
 export function replayTopicOf(group: string, topic: string): string {
-  const name = topic.length <= TOPIC_LENGTH_MAX ? topic : `${topic.slice(0, TOPIC_LENGTH_MAX)}.${digestOf(topic)}`
-  return `${replayPrefixOf(group)}${name}`
+  return `${replayPrefixOf(group)}${digestOf(topic)}`
 }
 
 export function isReplayTopic(topic: string): boolean {
