@@ -126,7 +126,7 @@ const QUEUE_WORK = {
   signal: true,
 }
 const QUEUE_RESULT = { ...WAIT, onProgress: true }
-const QUEUE_RETRY_DEAD = { countMax: true, signal: true }
+const QUEUE_RETRY_DEAD = { countMax: true, reach: true, signal: true }
 
 /** The valid option names. A type check in wrong-use.test.ts verifies that they match the keys of the option types. */
 export const OPTION_NAMES = {
@@ -158,6 +158,7 @@ const CHOICES: ReadonlyMap<string, readonly unknown[]> = new Map<string, readonl
   ['from', ['beginning', 'end', 'error']],
   ['isolation', ['read_uncommitted', 'read_committed']],
   ['onOutOfRange', ['error', 'beginning', 'end']],
+  ['reach', ['all']],
 ])
 
 /** Values from other Kafka clients that are accepted because they have the same meaning here. */

@@ -14,6 +14,7 @@ import {
   type GroupConsumerOptions,
   type GroupPartition,
   GroupStart,
+  isReplayTopic,
   messageOf,
 } from '@ottla/client/consumer'
 import { DisposedError } from '@ottla/client/errors'
@@ -299,7 +300,8 @@ export class KafkajsConsumer {
       await Promise.all(Array.from(names, (name) => createdTopic(client, name, TOPIC_TIMEOUT_MS)))
     if (patterns.length === 0) return [...names]
     for (const { name } of await (await kafka.admin()).listTopics())
-      if (patterns.some((pattern) => new RegExp(pattern.source, pattern.flags).test(name))) names.add(name)
+      if (!isReplayTopic(name) && patterns.some((pattern) => new RegExp(pattern.source, pattern.flags).test(name)))
+        names.add(name)
     return [...names]
   }
 

@@ -284,7 +284,7 @@ export class GroupConsumer {
       merging: () => ({ recordsMax: this.#batchSize.recordsMax }),
       process: async (delivery, handlers) => {
         const beganMs = this.#nowMs
-        const hasSucceeded = await handlers.batches(delivery, this.#isForeignReplay(delivery) ? () => {} : decoded)
+        const hasSucceeded = await handlers.batches(delivery, decoded)
         if (hasSucceeded) this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
       },
     })
@@ -471,12 +471,7 @@ export class GroupConsumer {
   #handlerOf(delivery: Delivery, handler: Handler<ConsumerRecord>): Handler<ConsumerRecord> {
     if (!isReplayTopic(delivery.owned.topic)) return handler
     const { replays } = this.#member
-    return this.#isForeignReplay(delivery) ? () => {} : (record, context) => handler(replays.deliver(record), context)
-  }
-
-  /** Whether the consumer's pattern has matched the replay topic of another group. */
-  #isForeignReplay({ owned: { topic } }: Delivery): boolean {
-    return this.#joining.options.pattern !== undefined && isReplayTopic(topic) && !this.#member.replays.isOwn(topic)
+    return (record, context) => handler(replays.deliver(record), context)
   }
 
   /** Whether the application has closed the consumer or its client. */

@@ -6,6 +6,7 @@ import { asError, errorMessageOf, Semaphore } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
 import { exponentialBackoffMs, pause } from '@ottla/base/time'
 import { listTopics } from '@ottla/client/admin'
+import { isReplayTopic } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
 import { TableError } from '../format/table-error.ts'
 import { type SyncOptions, type SyncProgress, TopicSync } from './topic-sync.ts'
@@ -73,7 +74,8 @@ export class TableSync {
     const { pattern } = this.#selection
     if (pattern === null) return []
     const topics = await listTopics(client, { signal })
-    return topics.filter(({ name, isInternal }) => !isInternal && pattern.test(name)).map(({ name }) => name)
+    const names = topics.flatMap(({ name, isInternal }) => (isInternal || isReplayTopic(name) ? [] : [name]))
+    return names.filter((name) => pattern.test(name))
   }
 
   /** Registers all topics before it starts any, because the first cycle divides the memory by the number of topics. */

@@ -137,7 +137,14 @@ export class GroupMember implements CallHost {
       signal,
     })
     const { fetcher, partitions } = this
-    this.replays = new ReplayPartitions({ client, coordinator, partitions, signal })
+    this.replays = new ReplayPartitions({
+      client,
+      coordinator,
+      partitions,
+      hasPattern: options.pattern !== undefined,
+      commit: (offsets) => this.#commits.commit(offsets, { onStored: () => {}, signal }),
+      signal,
+    })
     this.ends = new PartitionEnds(client, {
       partitions,
       isolation: options.isolation ?? FETCH_DEFAULTS.isolation,
@@ -379,7 +386,7 @@ export class GroupMember implements CallHost {
         this.partitions.remove(await this.#revoke(this.partitions.find(this.replays.with(partitions))))
       },
       lose: async () => await this.#lose(),
-      assign: async (partitions) => await this.#assign(partitions.filter(({ topic }) => !this.replays.isOwn(topic))),
+      assign: async (given) => await this.#assign(given.filter(({ topic }) => this.replays.isAssignable(topic))),
       fail: (error) => {
         void this.#lose()
         void this.#end(error)

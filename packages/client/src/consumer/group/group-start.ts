@@ -13,6 +13,7 @@ import { JOIN_TIMEOUT_MS } from './group-protocol.ts'
 import { matches, oldPartitionCounts, undeclared } from './known-topics.ts'
 import { type GroupPartition, partitionKey } from './membership.ts'
 import { type CommittedOffset, commitOnce, fetchStateOnce, type NewOffset } from './offset-requests.ts'
+import { isReplayTopic } from './replay-topics.ts'
 
 /**
  * How long `add` waits for the end offsets, and then for their commit, in ms. A leaderless partition must not prevent
@@ -153,6 +154,7 @@ export class GroupStart {
     }
     const patterns = 'pattern' in subscription ? patternsOf(subscription) : null
     return existing
+      .filter(({ name }) => 'topics' in subscription || !isReplayTopic(name))
       .filter(({ name }) => patterns === null || matches(patterns, name))
       .flatMap(({ name: topic, topicId, partitions }) =>
         partitions.map(({ partition, leader }) => ({ topic, topicId, partition, leader })),

@@ -8,6 +8,7 @@ import type { Client } from '../../client.ts'
 import { isUsable, type TopicMetadata } from '../../metadata.ts'
 import type { PartitionCounts, PartitionRacks } from './assignor.ts'
 import type { GroupPartition, Subscription } from './membership.ts'
+import { isReplayTopic } from './replay-topics.ts'
 import type { WakeableSleep } from './wakeable-sleep.ts'
 
 /** The interval between checks for new topics, in ms. */
@@ -57,7 +58,7 @@ export class SubscribedTopics {
     if (this.#pattern !== null) {
       const all = await listTopics(this.#client, { signal })
       this.#names = all
-        .filter(({ name, isInternal }) => !isInternal && this.#pattern!.test(name))
+        .filter(({ name, isInternal }) => !isInternal && !isReplayTopic(name) && this.#pattern!.test(name))
         .map(({ name }) => name)
     }
     // The group leader refreshes its metadata so that it does not assign a deleted partition. The assignee would fail

@@ -3,6 +3,7 @@ import { asError } from '@ottla/base'
 import { pause } from '@ottla/base/time'
 import { Coordinator } from '@ottla/client'
 import { listTopics } from '@ottla/client/admin'
+import { isReplayTopic } from '@ottla/client/consumer'
 import { flagOf } from '@ottla/client/kafkajs/coercion'
 import { ZERO_UUID } from '@ottla/protocol'
 import type * as Api from '../../../types/index.js'
@@ -204,7 +205,7 @@ class Consumer {
     const existing = client === null ? [] : await connection.retry.run(() => listTopics(client))
     // `search` ignores the position that a global expression keeps between calls of `test`.
     const matching = (pattern: RegExp): string[] =>
-      existing.map(({ name }) => name).filter((name) => name.search(pattern) >= 0)
+      existing.map(({ name }) => name).filter((name) => !isReplayTopic(name) && name.search(pattern) >= 0)
     const names = wanted.flatMap((one) => (isPattern(one) ? matching(one) : [one]))
     for (const name of names) this.#topics.set(name, fromBeginning)
     if (!fromBeginning) for (const one of wanted.filter(isPattern)) this.#patternsFromEnd.set(String(one), one)

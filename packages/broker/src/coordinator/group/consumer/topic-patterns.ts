@@ -15,6 +15,8 @@ import { GroupDraft } from './consumer-group-draft.ts'
 import type { GroupState, ResolvedRegex } from './consumer-group-state.ts'
 import { metadataHashOf } from './metadata-hash.ts'
 
+/** Such a topic holds the replayed dead letters of one group, so no expression matches it. */
+const REPLAY_PREFIX = '__replays.'
 /** The minimum interval between two resolutions of a group's regular expressions. */
 const REFRESH_MS_MIN = 10_000
 /**
@@ -123,7 +125,7 @@ interface RegexTask {
 type Matches = ReadonlyMap<string, ReadonlySet<string>>
 
 function* matchTopics({ regexes, image, caller }: RegexTask): Generator<void, Matches> {
-  const topics = Array.from(image.topicsByName.values()).filter(({ internal }) => !internal)
+  const topics = [...image.topicsByName.values()].filter((one) => !one.internal && !one.name.startsWith(REPLAY_PREFIX))
   const visible = new Map<string, boolean>()
   const matches = new Map<string, Set<string>>()
   let steps = 0
