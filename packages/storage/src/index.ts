@@ -21,6 +21,7 @@ export {
   SNAPSHOT_SUFFIX,
   segmentOffsetsIn,
   TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
 } from './files/file-names.ts'
 export { type EpochStart, LEADER_EPOCHS_NAME, type LeaderEpochs } from './files/leader-epochs.ts'
 export {

@@ -19,6 +19,7 @@ import {
   START_MARKER_PREFIX,
   TIME_ENTRY_BYTES,
   TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
 } from '@ottla/storage'
 import { RECOVERY_CHECKPOINT_NAME, SEGMENT_MARKER_PREFIX } from '@ottla/storage/testing/internals.ts'
 import type { Partition } from '../../partition/partition.ts'
@@ -167,7 +168,9 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
     const index =
       offsetInName(name, OFFSET_INDEX_SUFFIX) ??
       offsetInName(name, TIME_INDEX_SUFFIX) ??
-      offsetInName(name, CHECKSUMS_SUFFIX)
+      offsetInName(name, CHECKSUMS_SUFFIX) ??
+      // The model has no transactions, but recovery writes an empty index for a segment that has lost its checksums.
+      (disk.stat(`${directory}/${name}`)?.size === 0 ? offsetInName(name, TRANSACTION_INDEX_SUFFIX) : null)
     const isKnown =
       PLAIN_FILES.includes(name) ||
       // This file identifies the newer directory if the partition has two (partition-directories.ts).
