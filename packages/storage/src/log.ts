@@ -418,13 +418,18 @@ export class Log {
     if (isMarker) this.#lastMarkerOffset = baseOffset
     if (isMarker || batchProducerId(chunk.buffer, from) >= 0) {
       const aborted = this.producers.applied(chunk.buffer, from, nowMs)
-      if (aborted !== null) this.#indexAborts(() => this.#segments.noteAborted(aborted))
+      if (aborted !== null) this.#noteAborted(aborted)
     }
     const { active } = this.#segments
     const bytes = batchSize(chunk.buffer, from)
     active.addChecksum(chunk.buffer, from, active.bytes - bytes)
     chunk.publish(baseOffset, bytes)
     this.#writer.appended(active, chunk, from)
+  }
+
+  /** Separate from `#publish`, where the closure would cost each batch an allocation. */
+  #noteAborted(aborted: AbortedTransaction): void {
+    this.#indexAborts(() => this.#segments.noteAborted(aborted))
   }
 
   #indexAborts(write: () => void): void {

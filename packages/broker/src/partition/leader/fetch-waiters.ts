@@ -31,7 +31,8 @@ export class FetchWaiters {
 
   /** Called when the leader's high watermark has advanced. */
   committed(): void {
-    for (const waiter of this.#waiters ?? []) {
+    if (this.#waiters === null) return
+    for (const waiter of this.#waiters) {
       if (waiter.ignoresCommits === true) waiter.changed?.()
       else waiter.wake()
     }
