@@ -404,6 +404,17 @@ test(
 )
 
 test(
+  'a dry run before the first replay counts the dead letters, and creates no topic',
+  onTwoBrokers(async (cluster) => {
+    const { start, settle, ottla } = await shop(cluster)
+    await start()
+    await settle()
+    assert.match(await ottla(`${REPLAY} --dry-run`), /Would replay 4 dead letters of g\nOnly g receives them/)
+    assert.doesNotMatch((await listTopics(cluster.client)).map(({ name }) => name).join(), /__replays/)
+  }),
+)
+
+test(
   "another client's dead letter does not replace a newer value in a compacted topic unasked",
   onTwoBrokers(async (cluster) => {
     const fixture = await shop(cluster)

@@ -58,7 +58,8 @@ export class LetterRoutes {
       await this.#requireHistory(topic)
     const { partition = original.record.partition, headers = [] } = record
     return {
-      topic,
+      // A dry run has not created the replay topic, which would have the partitions of the original.
+      topic: this.#options.dryRun ? original.topic : topic,
       record: {
         ...record,
         partition,
