@@ -170,12 +170,17 @@ export const CLOCK_BEHIND_BUGS: readonly PlantedBug[] = [
     from: 'endMs - nowMs > CLOCK_ERROR_MS_MAX',
     to: 'false',
   }),
-  bug('step-back-is-not-stored', 'A broker follows its clock back before that is durable', {
-    file: DELETION_CLOCK,
-    from: 'soon.stampMs < stampMs',
-    to: 'false',
-  }),
-].map((one) => ({ ...one, focus: 'packages/simulator/src/clock-behind.test.ts' }))
+  {
+    ...bug('step-back-is-not-stored', 'A broker follows its clock back before that is durable', {
+      file: DELETION_CLOCK,
+      from: 'soon.stampMs < stampMs',
+      to: 'false',
+    }),
+    focus: 'packages/broker/src/cluster/clock/deletion-clock.test.ts',
+  },
+].map((one) =>
+  one.focus.endsWith('.test.ts') ? one : { ...one, focus: 'packages/simulator/src/clock-behind.test.ts' },
+)
 
 export const MISSING_SEGMENT_BUGS: readonly PlantedBug[] = [
   bug('missing-start-is-retention', 'After a crash, a replica takes its missing oldest segments for expired', {
