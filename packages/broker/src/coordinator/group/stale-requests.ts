@@ -5,7 +5,7 @@
  *
  * A client may also use several connections at once, so a request on an older connection is rejected only once. If the
  * client still uses that connection, it retries there and the retry is accepted. The next request of a pipelining client
- * is not a retry, so requests are told apart by a digest. A consumer's automatic commit is retried with newer offsets,
+ * is not a retry, so a digest distinguishes requests. A consumer's automatic commit is retried with newer offsets,
  * so a connection that keeps sending after a rejection counts as retrying too.
  */
 import { BoundedMap } from '@ottla/base'

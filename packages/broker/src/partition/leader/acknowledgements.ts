@@ -10,9 +10,9 @@ import type { Log } from '@ottla/storage'
 import type { AckRequest, BatchWaiter } from './partition-requests.ts'
 
 /**
- * A partition is stalled if its high watermark stands still for this long, and for several times as long as usual, while
- * producers wait for it. Where replication is always slow, a fixed limit would hold a connection for one partition after
- * another.
+ * A partition is stalled if its high watermark does not move for this long, and for several times as long as usual,
+ * while producers wait for it. Where replication is always slow, a fixed limit would hold a connection for one
+ * partition after another.
  */
 const STALLED_MS_MIN = 100
 const STALLED_FACTOR = 3

@@ -344,7 +344,7 @@ export class SegmentUploader {
     const [segment, next] = [segments[index], segments[index + 1]]
     if (segment === undefined || next === undefined) return null
     if (next.baseOffset > Math.min(lastStableOffset, log.syncedOffset)) return null
-    // The upload would hide for good a gap that another replica can still mend, or a transaction that ends in it.
+    // The upload would permanently hide a gap that another replica can fill, or a transaction that ends in it.
     const mendable = log.missing.filter((gap) => gap.to > copiedEnd && !reads.isLost(gap))
     if (mendable.some(({ from, undecidedFrom = from }) => undecidedFrom < next.baseOffset)) return null
     return { baseOffset: segment.baseOffset, endOffset: next.baseOffset, bytes: segment.bytes, index }
